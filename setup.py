@@ -14,7 +14,7 @@ from pathlib import Path
 from setuptools import Distribution, find_packages, setup
 from setuptools.command.build_py import build_py
 
-installable = runpy.run_path(str(Path(__file__).parent / "minik8s/componentbase/optional.py"))["installable"]
+installable = runpy.run_path(str(Path(__file__).parent / "minik8s/util/optional.py"))["installable"]
 descriptions = runpy.run_path(str(Path(__file__).parent / "apiserver/openapi/descriptions.py"))
 # ./mk8s and the Dockerfile set this: they install the descriptions by a faster route.
 WITH_DESCRIPTIONS = not os.environ.get("MK8S_BUILD_WITHOUT_DESCRIPTIONS")

@@ -20,10 +20,10 @@ from minik8s.apiserver.flowcontrol import FlowControl
 from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.registry import CONVERSIONS, STRATEGIES, unattended
-from minik8s.apiserver.registry.kinds.service import ServiceStrategy
+from minik8s.apiserver.registry.core.service import ServiceStrategy
 from minik8s.apiserver.serving import checks
 from minik8s.apiserver.storage import Store
-from minik8s.componentbase.auth.tokenkeys import Keys
+from minik8s.componentbase.tokenkeys import Keys
 from minik8s.etcd_raft.client import EtcdClient
 
 if TYPE_CHECKING:

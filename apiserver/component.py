@@ -4,7 +4,7 @@ import asyncio
 import logging
 import os
 
-from minik8s.apimachinery.validation import capabilities
+from minik8s.api.validation import capabilities
 from minik8s.apiserver.app import App
 from minik8s.apiserver.build import build_context
 from minik8s.apiserver.context import Context
@@ -13,9 +13,10 @@ from minik8s.apiserver.options import Options
 from minik8s.apiserver.poststarthooks import bootstrap
 from minik8s.apiserver.serving.server import build
 from minik8s.apiserver.storage.compactor import Compactor
-from minik8s.componentbase import liveness, wait
-from minik8s.componentbase.net.listeners import listen, take_over
-from minik8s.componentbase.world import MACHINE, World, enter
+from minik8s.componentbase import liveness
+from minik8s.net.listeners import listen, take_over
+from minik8s.util import wait
+from minik8s.util.world import MACHINE, World, enter
 
 log = logging.getLogger("apiserver")
 #: During shutdown, how often newly started watches are closed.

@@ -18,7 +18,7 @@ from minik8s.apiserver.encoding.negotiation import Form
 from minik8s.apiserver.encoding.pieces import Pieces
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.storage.codec import Codec
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
 _META = "meta.k8s.io"

@@ -3,9 +3,9 @@
 from collections.abc import AsyncIterator
 from typing import Any
 
-from minik8s.componentbase.net import httpstream, relay
-from minik8s.componentbase.net.httprequest import Headers
-from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedResponse
+from minik8s.net import httpstream, relay
+from minik8s.net.httprequest import Headers
+from minik8s.net.httpstream import HttpError, Location, StreamedResponse
 
 
 async def send(

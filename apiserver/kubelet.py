@@ -3,16 +3,17 @@
 import ssl
 from typing import Any
 
-from minik8s.apimachinery import errors, hollow
+from minik8s.api import hollow
+from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver import forwarding
 from minik8s.apiserver.options import Options
-from minik8s.componentbase.auth import servercerts
-from minik8s.componentbase.auth.tlsfiles import TlsFiles
-from minik8s.componentbase.net.httprequest import Headers
-from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedResponse
-from minik8s.componentbase.x509.verify import Pool
+from minik8s.net.httprequest import Headers
+from minik8s.net.httpstream import HttpError, Location, StreamedResponse
+from minik8s.net.tls import servercerts
+from minik8s.net.tls.tlsfiles import TlsFiles
+from minik8s.net.x509.verify import Pool
 
 _MAX_ERROR_BODY = 50 * 1024
 _DEFAULT_PORT = 10250

@@ -12,8 +12,8 @@ from minik8s.apiserver.encoding.negotiation import PROTOBUF_TYPE
 from minik8s.apiserver.encoding.pieces import Pieces, whole
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.timeslice import sliced
-from minik8s.componentbase.net import relay
-from minik8s.componentbase.net.httpstream import HttpError
+from minik8s.net import relay
+from minik8s.net.httpstream import HttpError
 
 JSON = b"application/json"
 PROTOBUF = PROTOBUF_TYPE.encode()
@@ -45,7 +45,7 @@ class Response:
 
     def to_yaml(self) -> None:
         """Re-encode the JSON body as YAML, with keys sorted as upstream sorts them."""
-        from minik8s.componentbase.formats import yamlwriter  # rarely needed
+        from minik8s.util.formats import yamlwriter  # rarely needed
 
         self.body = yamlwriter.dump(orjson.loads(whole(self.body))).encode()
         self.content_type = b"application/yaml"

@@ -20,8 +20,8 @@ from weakref import WeakKeyDictionary
 
 from greenlet import getcurrent, greenlet  # type: ignore[import-untyped]
 
-from minik8s.componentbase.preemption import preempt_at
-from minik8s.componentbase.world import MACHINE, current_world
+from minik8s.util.preemption import preempt_at
+from minik8s.util.world import MACHINE, current_world
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")

@@ -36,7 +36,7 @@ from benchmarks import tables
 from benchmarks.startup import ROOT
 from benchmarks.startup_pairs import busy_seconds
 from minik8s.cluster.state import pidfile
-from minik8s.testrunner import _pinned
+from minik8s.testrunner import pinned
 from tests.e2e.private_engine import private_engine
 
 _ALONE = "the engine alone"
@@ -222,7 +222,7 @@ def main() -> None:
         if not (checkout / "mk8s").exists():
             parser.error(f"{checkout} is no checkout of minik8s")
         subprocess.run([checkout / "mk8s", "--help"], stdout=subprocess.DEVNULL, check=True)
-    _pinned.docker_path(_pinned.docker_suite())  # fetches the engine
+    pinned.docker_path(pinned.docker_suite())  # fetches the engine
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the namespaces must last until the process inside has cleaned up
     with private_engine() as engine:
         home = engine.folder / "home"

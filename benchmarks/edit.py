@@ -12,7 +12,7 @@ import time
 from collections import defaultdict
 
 from benchmarks import tables
-from minik8s._images import layout
+from minik8s.images import layout
 from tests.docs.project import BASE, VERSION, Project, project
 
 _BASE_BYTES = 180_000_000

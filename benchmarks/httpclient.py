@@ -52,7 +52,7 @@ def _resident_mib() -> float:
 def _client(name: str, url: str) -> tuple[Any, Any, Any]:
     """Import a client and return its functions to send a GET, read a watch and close."""
     if name == "kubeclient":
-        from minik8s.kubeclient.http import HttpClient
+        from minik8s.kubeclient.transport.http import HttpClient
 
         own_client = HttpClient(url, None)
         return (
@@ -61,7 +61,7 @@ def _client(name: str, url: str) -> tuple[Any, Any, Any]:
             own_client.close,
         )
     if name == "httpstream":
-        from minik8s.componentbase.net import httpstream
+        from minik8s.net import httpstream
 
         location = httpstream.Location("127.0.0.1", int(url.rpartition(":")[2]))
 

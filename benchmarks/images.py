@@ -31,8 +31,8 @@ import httpx
 from benchmarks import tables
 from benchmarks.startup import ROOT
 from benchmarks.startup_pairs import busy_seconds
-from minik8s._images.platforms import ARCHITECTURES
-from minik8s.componentbase import wait
+from minik8s.images.platforms import ARCHITECTURES
+from minik8s.util import wait
 
 _REGISTRY = "localhost:5000"
 _IMAGE = f"{_REGISTRY}/benchmark:1"

@@ -26,11 +26,11 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
-from minik8s._proxymodes import KERNEL_MODES
+from minik8s.api.proxymodes import KERNEL_MODES
 from minik8s.cluster.state import pidfile
-from minik8s.componentbase.linux import netns
 from minik8s.kubeclient import Client, Config
 from minik8s.testing import Cluster
+from minik8s.util.linux import netns
 
 NODE = "node-1"
 OTHER = "node-2"

@@ -15,7 +15,7 @@ from benchmarks.startup import cpu_seconds
 from benchmarks.startup_pairs import busy_seconds
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster.processes.health import memory
-from minik8s.componentbase import wait
+from minik8s.util import wait
 
 IMAGE = "box:1"
 _SERVE = "echo ok >/index.html; exec httpd -f -p 80 -h /"

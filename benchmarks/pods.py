@@ -27,7 +27,7 @@ from benchmarks import tables
 from benchmarks.jobs import RATE_LIMITS, start_etcd
 from benchmarks.podjobs import IMAGE, Jobs, shell
 from benchmarks.startup import ROOT
-from minik8s.testrunner import _pinned
+from minik8s.testrunner import pinned
 from tests.e2e.private_engine import private_engine
 
 _OURS = {"root": "", "user": "", "containerd": "--runtime containerd", "docker": "--runtime docker"}
@@ -159,7 +159,7 @@ def main() -> None:
     if options.figures:
         _measure_inside(options)
         return
-    engines = _pinned.docker_path(_pinned.docker_suite())
+    engines = pinned.docker_path(pinned.docker_suite())
     os.environ["PATH"] = os.pathsep.join([str(options.real), engines, os.environ["PATH"]])
     signal.signal(signal.SIGINT, lambda *_: None)  # the process inside gets Ctrl-C too, and removes its cluster
     figures = tables.new_samples()

@@ -31,7 +31,7 @@ import minik8s
 from benchmarks import api, tables
 from benchmarks.published import BENCHMARKS, PAGE, README, Benchmark, Versions
 from benchmarks.startup import ROOT
-from minik8s.testrunner import _pinned
+from minik8s.testrunner import pinned
 
 _ALWAYS_NEEDED = ("unshare", "nsenter", "setpriv", "ip", "dpkg-query")
 _PACKAGE_VERSION = "dpkg-query --show --showformat=${source:Upstream-Version}"
@@ -124,7 +124,7 @@ def _prepare(options: argparse.Namespace, scratch: Path) -> Versions:
         compileall.compile_dir(ROOT / package, quiet=2)
     names = {name for table in options.tables for name in BENCHMARKS[table].versions}
     if "Docker" in names:
-        os.environ["PATH"] = _pinned.docker_path(_pinned.docker_suite()) + os.pathsep + os.environ["PATH"]
+        os.environ["PATH"] = pinned.docker_path(pinned.docker_suite()) + os.pathsep + os.environ["PATH"]
     versions = {name: _version(shlex.split(_VERSION_COMMANDS[name])) for name in names & _VERSION_COMMANDS.keys()}
     if any(BENCHMARKS[table].module == "compose" for table in options.tables):
         from tests.e2e.compose_stack import prepare_base_image
@@ -162,7 +162,7 @@ def _run(benchmark: Benchmark, arguments: list[str], home: Path) -> int:
     command += [sys.executable, "-u", "-m", f"benchmarks.{benchmark.module}", *arguments]
     # None of the caller's variables, which may name a cluster, an engine or a proxy.
     environment = {"PATH": os.environ["PATH"], "HOME": str(home), "LANG": "C.UTF-8", "MK8S_SYSTEMD_SCOPE": "no"}
-    environment["MK8S_TEST_DOCKER"] = _pinned.docker_suite()
+    environment["MK8S_TEST_DOCKER"] = pinned.docker_suite()
     process = subprocess.Popen(command, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, start_new_session=True)
     try:
         return process.wait()

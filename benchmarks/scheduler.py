@@ -21,10 +21,10 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from minik8s.apimachinery.selectors import Selector, from_set
 from minik8s.scheduler.algorithm import Algorithm
-from minik8s.scheduler.cache import Cache
-from minik8s.scheduler.nominator import Nominator
+from minik8s.scheduler.backend.cache import Cache
+from minik8s.scheduler.backend.nominator import Nominator
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.plugins import default_plugins
-from minik8s.scheduler.pod import PodInfo
 
 
 def node(number: int) -> Object:

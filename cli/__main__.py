@@ -30,8 +30,8 @@ def _print_notice() -> None:
 def _explain(error: Exception) -> str:
     """Return the message for a failure that a file or a full disk explains, or an empty string for a bug."""
     from minik8s.cluster.state import disk
-    from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
-    from minik8s.componentbase.host.userfile import EditError
+    from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
+    from minik8s.util.host.userfile import EditError
 
     if isinstance(error, EditError):
         return str(error)

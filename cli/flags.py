@@ -107,7 +107,7 @@ def key_values(texts: list[str]) -> dict[str, str]:
 
 
 def _seconds(text: str) -> float:
-    from minik8s.componentbase.formats.duration import parse_seconds
+    from minik8s.util.formats.duration import parse_seconds
 
     return parse_seconds(text)
 

@@ -9,8 +9,6 @@ from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase import liveness
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
-from minik8s.componentbase.retrylog import RetryLog
-from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.controllers import registry
 from minik8s.controllers.credentials import ControllerClientBuilder
 from minik8s.controllers.loop import BaseController, Context
@@ -20,6 +18,8 @@ from minik8s.kubeclient.discovery import ApiResource, served
 from minik8s.kubeclient.leaderelection import LostLeadership, run_with_leader_election
 from minik8s.kubeclient.secureserving import SecureHealthServer
 from minik8s.kubeclient.sharing import Deduplicator
+from minik8s.util.retrylog import RetryLog
+from minik8s.util.world import MACHINE, World, enter
 
 log = logging.getLogger("controllers")
 _USER_AGENT = "kube-controller-manager"

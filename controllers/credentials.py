@@ -12,10 +12,10 @@ from collections.abc import AsyncIterator, Mapping
 from typing import Any
 
 from minik8s.apimachinery.meta import parse_time
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client
-from minik8s.kubeclient.http2 import Http2Client
-from minik8s.kubeclient.wire import Response
+from minik8s.kubeclient.transport.http2 import Http2Client
+from minik8s.kubeclient.transport.wire import Response
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 NAMESPACE = "kube-system"

@@ -4,12 +4,13 @@
 
 from collections.abc import Callable
 
-from minik8s.apimachinery import meta, resourceclaims, v1
+from minik8s.api import resourceclaims
+from minik8s.api.tolerations import matching
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.tolerations import matching
-from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.podcontrol import evict
+from minik8s.controllers.util import pods
+from minik8s.controllers.util.podcontrol import evict
 from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 

@@ -7,12 +7,12 @@ from collections.abc import Iterable
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, OwnerReference
-from minik8s.controllers import pods
-from minik8s.controllers.dependents import selector_of
 from minik8s.controllers.horizontalpodautoscaler.scale_client import NoTarget, ScaleClient
-from minik8s.controllers.intorstr import scaled
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.throttle import SyncThrottle
+from minik8s.controllers.util import pods
+from minik8s.controllers.util.dependents import selector_of
+from minik8s.controllers.util.intorstr import scaled
+from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import ApiError, Informer, ResourceClient, labelindex
 from minik8s.kubeclient.informer import key_of
 

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from itertools import chain
 
 from minik8s.apimachinery import meta, v1
-from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.throttle import SyncThrottle
+from minik8s.controllers.util import pods
+from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 
 _Port = tuple[str, str, int, str]

@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.controllers import pods, topologyhints
 from minik8s.controllers.endpoints import (
     HEADLESS,
     PortKey,
@@ -23,7 +22,8 @@ from minik8s.controllers.endpoints import (
     target_reference,
 )
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.throttle import SyncThrottle
+from minik8s.controllers.util import pods, topologyhints
+from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 

@@ -2,7 +2,8 @@
 ``pkg/controller/volume/ephemeral``.
 """
 
-from minik8s.apimachinery import meta, v1, volumes
+from minik8s.api import volumes
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.volumeprotection import index_claims

@@ -7,13 +7,13 @@ from typing import Any, ClassVar
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ObjectT, ReadOnlyObject
-from minik8s.componentbase.world import current_world
-from minik8s.controllers.copying import CopyingFactory
 from minik8s.controllers.options import Options
-from minik8s.controllers.podindex import PodIndex
-from minik8s.controllers.servicepods import ServicePods
+from minik8s.controllers.util.copying import CopyingFactory
+from minik8s.controllers.util.podindex import PodIndex
+from minik8s.controllers.util.servicepods import ServicePods
 from minik8s.kubeclient import Client, Controller, EventRecorder, Informer, InformerFactory
 from minik8s.kubeclient.discovery import ApiResource
+from minik8s.util.world import current_world
 
 
 @dataclass

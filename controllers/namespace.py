@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.backoff import Backoff
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError, Informer, ResourceClient, TransportError
 from minik8s.kubeclient.discovery import ApiResource, preferred_and_stale
+from minik8s.util.backoff import Backoff
 
 _FIRST, _DEFAULT, _LAST = range(3)
 #: The order of deletion. Pods go first, while the policies and secrets that they rely on still exist. Events go last,

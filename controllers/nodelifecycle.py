@@ -11,9 +11,9 @@ import asyncio
 from typing import Any
 
 from minik8s.apimachinery import meta, v1
-from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.nodehealth import (
+from minik8s.controllers.util import pods
+from minik8s.controllers.util.nodehealth import (
     NOT_READY,
     UNREACHABLE,
     desired_taints,

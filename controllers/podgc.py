@@ -7,9 +7,9 @@ and the oldest finished pods beyond ``--terminated-pod-gc-threshold``.
 import asyncio
 
 from minik8s.apimachinery import meta, v1
-from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.nodehealth import ready_state
+from minik8s.controllers.util import pods
+from minik8s.controllers.util.nodehealth import ready_state
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 

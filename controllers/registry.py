@@ -237,11 +237,11 @@ CONTROLLERS: tuple[ControllerDescriptor, ...] = (
     ),
     ControllerDescriptor(
         "podcertificaterequest-cleaner-controller",
-        "certificates._podcleaner:PCRCleanerController",
+        "certificates.podcleaner:PCRCleanerController",
         ("certificates.k8s.io/v1/podcertificaterequests",),
     ),
     ControllerDescriptor(
-        "service-cidr-controller", "_servicecidrs:ServiceCIDRController", ("networking.k8s.io/v1/servicecidrs",)
+        "service-cidr-controller", "servicecidrs:ServiceCIDRController", ("networking.k8s.io/v1/servicecidrs",)
     ),
     ControllerDescriptor(
         "bootstrap-signer-controller",

@@ -1,7 +1,7 @@
 """The ReplicaSet and ReplicationController controllers, which keep the desired number of pods.
 
 :func:`surplus` and :func:`status` decide, the controller writes. Pods are created or deleted only after all earlier
-writes have been observed (:mod:`controllers.expectations`). Upstream: ``pkg/controller/replicaset``.
+writes have been observed (:mod:`controllers.util.expectations`). Upstream: ``pkg/controller/replicaset``.
 
 A ``Pod`` wraps a cached pod (``object``) with precomputed flags. It is *active* unless it has ended or is terminating.
 """
@@ -11,16 +11,16 @@ from typing import ClassVar
 
 from minik8s.apimachinery import meta, selectors, v1
 from minik8s.apimachinery.selectors import Selector
-from minik8s.controllers import controller_ref
-from minik8s.controllers._rejected import replacement_delay
-from minik8s.controllers.controller_ref import Claims, ControllerRefManager
-from minik8s.controllers.dependents import Dependents, selector_of
-from minik8s.controllers.expectations import ControllerExpectations
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.podcontrol import PodControl
-from minik8s.controllers.podindex import Pod
-from minik8s.controllers.pods import deletion_order
-from minik8s.controllers.throttle import SyncThrottle
+from minik8s.controllers.util import controller_ref
+from minik8s.controllers.util.controller_ref import Claims, ControllerRefManager
+from minik8s.controllers.util.dependents import Dependents, selector_of
+from minik8s.controllers.util.expectations import ControllerExpectations
+from minik8s.controllers.util.podcontrol import PodControl
+from minik8s.controllers.util.podindex import Pod
+from minik8s.controllers.util.pods import deletion_order
+from minik8s.controllers.util.rejected import replacement_delay
+from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 

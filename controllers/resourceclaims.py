@@ -4,11 +4,12 @@
 
 from typing import Any
 
-from minik8s.apimachinery import meta, resourceclaims, v1
+from minik8s.api import resourceclaims
+from minik8s.api.resourceclaims import FINALIZER, POD_CLAIM
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.resourceclaims import FINALIZER, POD_CLAIM
-from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
+from minik8s.controllers.util import pods
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH

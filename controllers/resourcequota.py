@@ -8,12 +8,12 @@ unchanged for a second; otherwise it would undo admission's increase for an obje
 import asyncio
 import logging
 
+from minik8s.api.podresources import Amounts
+from minik8s.api.resourcequota import DEVICES_OF_CLASS, IGNORED, Evaluator, evaluators, total
 from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.podresources import Amounts
-from minik8s.apimachinery.resourcequota import DEVICES_OF_CLASS, IGNORED, Evaluator, evaluators, total
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.throttle import batching_delay
+from minik8s.controllers.util.throttle import batching_delay
 from minik8s.kubeclient import ApiError, Informer, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
 from minik8s.kubeclient.informer import key_of, without_managed_fields

@@ -10,7 +10,7 @@ from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.auth.tokenkeys import Keys, legacy_claims
+from minik8s.componentbase.tokenkeys import Keys, legacy_claims
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of

@@ -6,10 +6,10 @@ cancelled but not changed: a Node that flaps between not ready and unreachable d
 """
 
 from minik8s.apimachinery import meta, v1
-from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.nodehealth import eviction_time
-from minik8s.controllers.podcontrol import evict
+from minik8s.controllers.util import pods
+from minik8s.controllers.util.nodehealth import eviction_time
+from minik8s.controllers.util.podcontrol import evict
 from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 

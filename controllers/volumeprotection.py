@@ -4,13 +4,13 @@ claim's ``Unused`` condition. Upstream: ``pvcprotection``, ``pvprotection`` and 
 
 import logging
 
+from minik8s.api.resourcequota import attributes_classes
+from minik8s.api.volumes import claims_of
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, has_finalizer
-from minik8s.apimachinery.resourcequota import attributes_classes
-from minik8s.apimachinery.volumes import claims_of
-from minik8s.controllers import pods
-from minik8s.controllers._finalizers import add_finalizer, remove_finalizer
 from minik8s.controllers.loop import BaseController, Context
+from minik8s.controllers.util import pods
+from minik8s.controllers.util.finalizers import add_finalizer, remove_finalizer
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 

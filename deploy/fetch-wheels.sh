@@ -17,7 +17,7 @@ platforms+=(--platform "manylinux2014_$machine" --platform "manylinux1_$machine"
 # If the checkout is not writable, the environment is in the user's cache directory.
 venv=$root/.venv
 [ -x "$venv/bin/python" ] || venv=${XDG_CACHE_HOME:-$HOME/.cache}/mk8s$root
-pins() { "$venv/bin/python" -P "$root/minik8s/_installer/lock.py" "$root" "$@"; }
+pins() { "$venv/bin/python" -P "$root/minik8s/installer/lock.py" "$root" "$@"; }
 # pip would evaluate the markers for the Python that runs it, so that is done here.
 requirements=$({ pins docker otlp && pins dashboard | grep ^nicegui; } | "$venv/bin/python" -P -c '
 import sys

@@ -8,7 +8,7 @@ import time
 from typing import TYPE_CHECKING
 
 from minik8s.componentbase import exitcause, lazyimport
-from minik8s.componentbase.host import system
+from minik8s.util.host import system
 
 if TYPE_CHECKING:
     from minik8s.etcd_raft.server.config import ServerConfig
@@ -29,13 +29,13 @@ def main(argv: list[str] | None = None) -> int:
 
     arguments = sys.argv[1:] if argv is None else argv
     if arguments[:1] == ["snapshot"]:
-        from minik8s.etcd_raft.parity.restore import main as snapshot_main
+        from minik8s.etcd_raft.etcdutl.restore import main as snapshot_main
 
         return snapshot_main(arguments[1:])
     if arguments[:1] == ["offline"]:
-        from minik8s.etcd_raft import _offline
+        from minik8s.etcd_raft import offline
 
-        return _offline.main(arguments[1:])
+        return offline.main(arguments[1:])
     try:
         config = from_flags(arguments)
     except FlagError as error:
@@ -98,7 +98,7 @@ async def serve(config: object) -> int:
         member.admit = api.cluster.admit
     health = HealthServer(api)
     if config.initial_corrupt_check:
-        from minik8s.etcd_raft.parity.corruption import check
+        from minik8s.etcd_raft.server.corruption import check
 
         await check(member)
     running = asyncio.create_task(member.run(), name="member")
@@ -136,7 +136,7 @@ async def serve(config: object) -> int:
 
 
 async def _keep_ballast(config: "ServerConfig") -> None:
-    from minik8s.componentbase.host import ballast
+    from minik8s.util.host import ballast
 
     while True:
         try:
@@ -147,7 +147,7 @@ async def _keep_ballast(config: "ServerConfig") -> None:
 
 
 async def _compact(api: "Api", config: "ServerConfig") -> None:
-    from minik8s.etcd_raft.parity.compactor import CompactionPolicy, Periodic, Revisions, compact_automatically
+    from minik8s.etcd_raft.server.compactor import CompactionPolicy, Periodic, Revisions, compact_automatically
 
     retention = config.compaction_retention
     policy: CompactionPolicy = (

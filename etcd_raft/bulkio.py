@@ -11,8 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase.host import system
 from minik8s.etcd_raft import environment
+from minik8s.util.host import system
 
 log = logging.getLogger(__name__)
 

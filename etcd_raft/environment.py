@@ -1,6 +1,6 @@
 """The store's injectable environment: the clock, the random number generator and the disk's write path.
 
-It is the counterpart of the Kubernetes components' ``componentbase.world``. Connections, listeners and timers go
+It is the counterpart of the Kubernetes components' ``util.world``. Connections, listeners and timers go
 through the running event loop; to replace those, supply another loop.
 """
 
@@ -9,7 +9,7 @@ import random
 import time
 from contextvars import ContextVar
 
-from minik8s.componentbase.host import system
+from minik8s.util.host import system
 
 _UNRESERVED_BYTES = 16 << 20
 

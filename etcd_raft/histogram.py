@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from minik8s.componentbase import histogram
+from minik8s.util import histogram
 
 # etcd's buckets for disk operations: 1 ms to 8 s, doubling.
 DISK = tuple(0.001 * 2**power for power in range(14))

@@ -8,7 +8,7 @@ import ssl
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from minik8s.componentbase.auth.tlsfiles import TlsFiles
+from minik8s.net.tls.tlsfiles import TlsFiles
 
 Context = Callable[[], ssl.SSLContext]
 _VERSIONS = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}

@@ -24,7 +24,6 @@ from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
-from minik8s.componentbase.host import system
 from minik8s.etcd_raft import bulkio, environment
 from minik8s.etcd_raft.histogram import Histogram
 from minik8s.etcd_raft.raft.codec import (
@@ -36,6 +35,7 @@ from minik8s.etcd_raft.raft.codec import (
     encode_snapshot,
 )
 from minik8s.etcd_raft.raft.messages import Entry, HardState, Snapshot
+from minik8s.util.host import system
 
 SEGMENT_BYTES = 16 << 20
 _FRAME = struct.Struct("<IIQ")

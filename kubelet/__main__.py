@@ -11,10 +11,10 @@ from minik8s.componentbase import lazyimport
 def main(argv: list[str] | None = None) -> int:
     gc.disable()  # imports leave next to no garbage
     from minik8s.componentbase import logs, process
-    from minik8s.componentbase.linux import netns
     from minik8s.kubeclient import ConfigError
     from minik8s.kubelet import component
     from minik8s.kubelet.options import read
+    from minik8s.util.linux import netns
 
     gc.freeze()
     gc.enable()

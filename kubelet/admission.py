@@ -3,11 +3,12 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from minik8s.apimachinery import nodeaffinity, quantity, v1
-from minik8s.apimachinery.hostports import HostPort, conflict
-from minik8s.apimachinery.podresources import whole
-from minik8s.apimachinery.resourcequota import is_extended
-from minik8s.apimachinery.tolerations import matching
+from minik8s.api import nodeaffinity
+from minik8s.api.hostports import HostPort, conflict
+from minik8s.api.podresources import whole
+from minik8s.api.resourcequota import is_extended
+from minik8s.api.tolerations import matching
+from minik8s.apimachinery import quantity, v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import pod_requests
 

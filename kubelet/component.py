@@ -17,25 +17,18 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase import liveness
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.linux import netns
-from minik8s.componentbase.linux.privileges import has_root
 from minik8s.componentbase.process import first_failure
-from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, EventRecorder, Informer, ResourceClient, failureevents
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.kubelet import _containerized, _nodeview, admission, cnifiles
-from minik8s.kubelet._balancers import LoopbackBalancers, SandboxNetworks
-from minik8s.kubelet._containerized import rootdir
-from minik8s.kubelet._devices import DevicePlugins
-from minik8s.kubelet._freshnode import FreshNodePods
+from minik8s.kubelet import admission, containerized, nodeview
+from minik8s.kubelet.cm.devices import DevicePlugins
+from minik8s.kubelet.cm.dra.manager import DRAManager
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
+from minik8s.kubelet.containerized import rootdir
 from minik8s.kubelet.cri import connect, is_docker
 from minik8s.kubelet.cri.native.places import default_store
 from minik8s.kubelet.criapi import ImageService, LogLimits, ReportsFeatures, RuntimeService, RuntimeServiceError
-from minik8s.kubelet.csi.plugin import CSIPlugin
-from minik8s.kubelet.dra.manager import DRAManager
 from minik8s.kubelet.events import node_reference
 from minik8s.kubelet.eviction import oom
 from minik8s.kubelet.eviction.manager import EvictionManager
@@ -53,6 +46,8 @@ from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
 from minik8s.kubelet.layout import PUBLIC_LOGS, PUBLIC_ROOT, Layout
 from minik8s.kubelet.manifests.mirrors import MirrorPodController
 from minik8s.kubelet.manifests.staticpods import StaticPods
+from minik8s.kubelet.network import cnifiles
+from minik8s.kubelet.network.balancers import LoopbackBalancers, SandboxNetworks
 from minik8s.kubelet.network.interface import Plugins
 from minik8s.kubelet.network.syncer import RouteSyncer
 from minik8s.kubelet.node import machine, status
@@ -63,12 +58,13 @@ from minik8s.kubelet.options import Options
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.plugins.manager import PluginManager
 from minik8s.kubelet.pods.dispatcher import PodDispatcher
+from minik8s.kubelet.pods.freshnode import FreshNodePods
 from minik8s.kubelet.pods.housekeeping import Housekeeping
 from minik8s.kubelet.pods.podworkers import PodWorkers
+from minik8s.kubelet.pods.policywait import PolicyWait
 from minik8s.kubelet.pods.prerequisites import Prerequisites
 from minik8s.kubelet.pods.reporter import StatusReporter
 from minik8s.kubelet.pods.worker import PodWorker
-from minik8s.kubelet.policywait import PolicyWait
 from minik8s.kubelet.probes.manager import ProbeManager
 from minik8s.kubelet.probes.results import ResultsManager
 from minik8s.kubelet.references import ReferenceManager
@@ -79,14 +75,19 @@ from minik8s.kubelet.shutdown.phases import periods
 from minik8s.kubelet.shutdown.server import ShutdownServer
 from minik8s.kubelet.status.manager import StatusManager
 from minik8s.kubelet.volumes import propagation
+from minik8s.kubelet.volumes.csi.plugin import CSIPlugin
 from minik8s.kubelet.volumes.manager import VolumeManager
 from minik8s.kubelet.volumes.ownership import has_one_id
 from minik8s.kubelet.volumes.ownfiles import node_files
 from minik8s.kubelet.volumes.pvc import ClaimVolumes
 from minik8s.kubelet.volumes.tokens import TokenManager
+from minik8s.util.backoff import Backoff
+from minik8s.util.linux import netns
+from minik8s.util.linux.privileges import has_root
+from minik8s.util.world import MACHINE, World, enter
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.cpus.manager import CPUManager
+    from minik8s.kubelet.cm.cpus.manager import CPUManager
     from minik8s.kubelet.shutdown.manager import ShutdownManager
     from minik8s.kubelet.volumes.certificates import CertificateProjections
 
@@ -177,7 +178,7 @@ class Kubelet:
         client = self.client
         layout = self.layout
         state = self.node_state
-        has_cni_files = cnifiles.shares_machine(layout.root) or _containerized.is_enabled()
+        has_cni_files = cnifiles.shares_machine(layout.root) or containerized.is_enabled()
         cni_files = layout.cni_files if has_cni_files else None
         runs_plugins = self.options.disable_default_cni or bool(self.options.cni_conf_dir)
         host = node_files(self.options.host_paths, self.options.node_mounts, layout, cni_files, runs_plugins)
@@ -220,7 +221,7 @@ class Kubelet:
     def _new_cpu_manager(self) -> "CPUManager | None":
         if self.options.cpu_manager_policy != "static":
             return None
-        from minik8s.kubelet.cpus.manager import CPUManager
+        from minik8s.kubelet.cm.cpus.manager import CPUManager
 
         whole_cpus = math.ceil(self.options.reserved.get("cpu", 0) / 1000)
         reserved = self.options.reserved_cpus or frozenset(sorted(os.sched_getaffinity(0))[:whole_cpus])
@@ -265,7 +266,7 @@ class Kubelet:
 
     def _new_settings(self) -> NodeSettings:
         options = self.options
-        resolv_conf = options.resolv_conf and str(_nodeview.find(options.resolv_conf))
+        resolv_conf = options.resolv_conf and str(nodeview.find(options.resolv_conf))
         settings = NodeSettings(
             name=options.node_name,
             ips=options.node_ips,
@@ -438,7 +439,7 @@ class Kubelet:
         loops.append(self._device_plugins.run(self.runtime, self.devices, self.cpus))
         if runtime_name == "native":  # any other has a socket of its own
             loops.append(criserver.serve(self.layout.cri_socket, self.runtime, self.images))
-        if _containerized.is_enabled():
+        if containerized.is_enabled():
             loops.append(shutdown_server.stop_pods_on_sigterm())
         if oom.is_needed(self.node_state.features):
             loops.append(oom.OomKiller(self.runtime, self.cache, self.layout, self.workers.pods).run())
@@ -597,7 +598,7 @@ def _configure_node_view(options: Options, layout: Layout) -> None:
         if not options.cni_conf_dir:  # with that flag, the machine's directory counts until this one exists
             layout.make()
             own.mkdir(parents=True, exist_ok=True)
-    _nodeview.configure(mounts, layout.root)
+    nodeview.configure(mounts, layout.root)
 
 
 def _cni_plugins(options: Options, layout: Layout) -> Plugins | None:
@@ -605,7 +606,7 @@ def _cni_plugins(options: Options, layout: Layout) -> Plugins | None:
     configurations = _cni_configurations(options)
     if not configurations:
         return None
-    programs = [str(_nodeview.find(directory)) for directory in options.cni_bin_dir]
+    programs = [str(nodeview.find(directory)) for directory in options.cni_bin_dir]
     if not cnifiles.shares_machine(layout.root):
         return Plugins(configurations, tuple(programs))
     # What a DaemonSet installs comes first, and the machine provides the reference plugins.
@@ -621,7 +622,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     config = Config.load(options.kubeconfig)
     layout = Layout(options.root_dir)
     _configure_node_view(options, layout)
-    if _containerized.is_enabled():
+    if containerized.is_enabled():
         try:
             rootdir.share(Path(options.root_dir))
         except OSError as error:
@@ -639,12 +640,12 @@ async def run(options: Options, world: World = MACHINE) -> int:
     )
     if options.runtime_endpoint.startswith("native"):
         images = loopback_registry.around(images, options.machine_registries)
-    elif not _containerized.is_enabled():  # a container does not see the machine's files
+    elif not containerized.is_enabled():  # a container does not see the machine's files
         from minik8s.kubelet.images.hostfollower import HostFollower
 
         images = HostFollower(images, options.runtime_endpoint)
     async with Client(config, user_agent=f"kubelet/{BUILD}", http2=True) as client:
-        is_root = has_root() or _containerized.is_enabled()
+        is_root = has_root() or containerized.is_enabled()
         may_mount = is_root or netns.can_configure()  # a rootless cluster may, in its user namespace
         await Kubelet(options, client, runtime, images, root=is_root, secrets_in_memory=may_mount).run()
     return 0

@@ -7,8 +7,8 @@ import os
 from functools import cache
 from pathlib import Path
 
-from minik8s.componentbase import wait
-from minik8s.componentbase.linux import inotify
+from minik8s.util import wait
+from minik8s.util.linux import inotify
 
 log = logging.getLogger(__name__)
 

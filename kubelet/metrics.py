@@ -3,8 +3,8 @@
 from collections import Counter, defaultdict
 
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.componentbase.histogram import Histogram
-from minik8s.componentbase.world import World, current_world
+from minik8s.util.histogram import Histogram
+from minik8s.util.world import World, current_world
 
 #: Prometheus's default buckets, in seconds.
 _BOUNDS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10)

@@ -12,7 +12,7 @@ from typing import Any
 from minik8s.apimachinery import names, quantity, v1
 from minik8s.componentbase.flags import duration, flag, parse, parts, period, several
 from minik8s.componentbase.options import Connecting, Logging, TlsOptions, outgoing_address
-from minik8s.kubelet.cpus import cpuset
+from minik8s.kubelet.cm.cpus import cpuset
 from minik8s.kubelet.sysctls import Allowlist
 from minik8s.kubelet.thresholds import SIGNALS, Threshold
 from minik8s.kubelet.volumes.hostpath import NodeMount

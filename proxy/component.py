@@ -15,25 +15,23 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import orjson
 
-from minik8s._proxymodes import Forwarding
+from minik8s.api.proxymodes import Forwarding
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.addresses import address, by_family
 from minik8s.apimachinery.meta import now_rfc3339
 from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase import liveness
 from minik8s.componentbase.health import HealthServer
-from minik8s.componentbase.linux import netns
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, InformerFactory, failureevents
 from minik8s.kubeclient.events import EventRecorder
 from minik8s.kubeclient.informer import Informer, without_managed_fields
-from minik8s.proxy import loopback, metrics, modes, timeouts
+from minik8s.proxy import metrics, modes, timeouts
 from minik8s.proxy.dns.zone import Zone
 from minik8s.proxy.healthchecks import ServiceHealthServer
 from minik8s.proxy.hostloopback import HostLoopback
-from minik8s.proxy.iptables import allow_localhost_node_ports
+from minik8s.proxy.iptables.commands import allow_localhost_node_ports
 from minik8s.proxy.options import Options
 from minik8s.proxy.policies import activation as policies
 from minik8s.proxy.published.network import Network
@@ -41,7 +39,10 @@ from minik8s.proxy.rules import Settings, names_loopback
 from minik8s.proxy.service import HEADLESS_LABEL, PROXY_NAME_LABEL
 from minik8s.proxy.syncer import BaseProxier
 from minik8s.proxy.tracker import ChangeTracker
-from minik8s.proxy.userspace import UserspaceProxy
+from minik8s.proxy.userspace import loopback
+from minik8s.proxy.userspace.proxier import UserspaceProxy
+from minik8s.util.linux import netns
+from minik8s.util.world import MACHINE, World, enter
 
 if TYPE_CHECKING:
     from minik8s.proxy.dns.server import DnsServer

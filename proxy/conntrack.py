@@ -6,7 +6,7 @@ would reach a dead pod forever. TCP clients detect the failure themselves.
 
 from collections.abc import Iterable, Mapping
 
-from minik8s.componentbase.linux.conntrack import Conntrack, Flow
+from minik8s.util.linux.conntrack import Conntrack, Flow
 
 __all__ = ["Conntrack", "Flow", "stale"]
 

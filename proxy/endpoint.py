@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.addresses import address
-from minik8s.componentbase.net.hollowaddress import is_hollow_endpoint
+from minik8s.net.hollowaddress import is_hollow_endpoint
 from minik8s.proxy.service import ServicePort
 
 

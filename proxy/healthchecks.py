@@ -11,8 +11,8 @@ from collections.abc import Callable
 from http import HTTPStatus
 from typing import Any
 
-from minik8s.componentbase.net import asgi
-from minik8s.componentbase.net.httprequest import Headers, encode_response_head
+from minik8s.componentbase.serving import asgi
+from minik8s.net.httprequest import Headers, encode_response_head
 from minik8s.proxy.tracker import ChangeTracker
 
 log = logging.getLogger(__name__)

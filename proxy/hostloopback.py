@@ -14,11 +14,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from minik8s.componentbase.net import resolvconf
-from minik8s.proxy.balancer import Balancer
+from minik8s.net import resolvconf
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.published.network import Network
-from minik8s.proxy.relay import TcpRelay
+from minik8s.proxy.userspace.balancer import Balancer
+from minik8s.proxy.userspace.relay import TcpRelay
 
 if TYPE_CHECKING:
     from concurrent.futures import Executor

@@ -10,17 +10,18 @@ from functools import partial
 from ipaddress import ip_network
 from typing import Any, Protocol
 
-from minik8s import _proxymodes
+from minik8s.api import proxymodes
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.linux import nftables
 from minik8s.kubeclient import InformerFactory
-from minik8s.proxy import _ipvs, _nfacct
-from minik8s.proxy.iptables import Iptables, allow_localhost_node_ports, forbid_localhost_node_ports
+from minik8s.proxy.iptables import nfacct
+from minik8s.proxy.iptables.commands import Iptables, allow_localhost_node_ports, forbid_localhost_node_ports
+from minik8s.proxy.ipvs import TABLE
 from minik8s.proxy.options import Options
 from minik8s.proxy.program import ProgramError
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.syncer import BaseProxier, IptablesProxier
 from minik8s.proxy.tracker import ChangeTracker
+from minik8s.util.linux import nftables
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +56,7 @@ class _Iptables:
     ) -> BaseProxier[Any]:
         proxier = IptablesProxier(tracker, settings)
         if settings.localhost_node_ports:
-            proxier.set_up_counter = _nfacct.set_up
+            proxier.set_up_counter = nfacct.set_up
         return proxier
 
     async def clean_up(self, family: int) -> None:
@@ -86,33 +87,33 @@ class _Nftables:
 
 class _Ipvs:
     async def why_unusable(self, family: int) -> str | None:
-        from minik8s.proxy._ipvs.program import Ipvsadm
+        from minik8s.proxy.ipvs.program import Ipvsadm
 
         return await Ipvsadm().why_unusable()
 
     def proxier(
         self, tracker: ChangeTracker, settings: Settings, factory: InformerFactory, options: Options
     ) -> BaseProxier[Any]:
-        from minik8s.proxy._ipvs.proxier import IpvsProxier
+        from minik8s.proxy.ipvs.proxier import IpvsProxier
 
         return IpvsProxier(tracker, settings, options)
 
     async def clean_up(self, family: int) -> None:
-        if not _has_table(_ipvs.TABLE, family):
+        if not _has_table(TABLE, family):
             return
-        from minik8s.proxy._ipvs import link, servers
-        from minik8s.proxy._ipvs.program import Ipvsadm
+        from minik8s.proxy.ipvs import link, servers
+        from minik8s.proxy.ipvs.program import Ipvsadm
 
         link.release(family)
         ipvs = Ipvsadm()
         await ipvs.write([servers.removal(place) for place in await ipvs.servers(family)])
-        _delete_table(_ipvs.TABLE, family)
+        _delete_table(TABLE, family)
 
 
 _KERNEL_MODES: dict[str, _KernelMode] = {
-    _proxymodes.IPTABLES.name: _Iptables(),
-    _proxymodes.NFTABLES.name: _Nftables(),
-    _proxymodes.IPVS.name: _Ipvs(),
+    proxymodes.IPTABLES.name: _Iptables(),
+    proxymodes.NFTABLES.name: _Nftables(),
+    proxymodes.IPVS.name: _Ipvs(),
 }
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Any
 
-from minik8s._proxymodes import IPTABLES, MODES, Mode
+from minik8s.api.proxymodes import IPTABLES, MODES, Mode
 from minik8s.componentbase.flags import flag, parse, parts, period
 from minik8s.componentbase.options import Connecting, Logging
 from minik8s.componentbase.upstream import fields

@@ -1,6 +1,6 @@
 """The base class for running packet-filter commands (iptables and ipvsadm)."""
 
-from minik8s.componentbase.host import programs
+from minik8s.util.host import programs
 
 
 class ProgramError(Exception):

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.proxy import chains
 from minik8s.proxy.endpoint import Categories, Endpoint, categorize
+from minik8s.proxy.iptables import chains
 from minik8s.proxy.service import ServicePort
 
 MASQUERADE_MARK = "0x4000"

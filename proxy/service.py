@@ -6,7 +6,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from minik8s.apimachinery import sourceranges, v1
+from minik8s.api import sourceranges
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.addresses import address
 
 log = logging.getLogger(__name__)

@@ -8,8 +8,8 @@ import logging
 import time
 from collections.abc import Awaitable, Callable
 
-from minik8s.componentbase.backoff import Backoff
 from minik8s.proxy.program import ProgramError
+from minik8s.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 

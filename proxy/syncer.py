@@ -16,16 +16,16 @@ from functools import partial
 from typing import Any, Generic, TypeVar
 
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.componentbase.world import current_world
 from minik8s.proxy import metrics
 from minik8s.proxy.conntrack import Conntrack, stale
 from minik8s.proxy.endpoint import Endpoint
-from minik8s.proxy.iptables import Iptables, with_jumps
+from minik8s.proxy.iptables.commands import Iptables, with_jumps
 from minik8s.proxy.program import ProgramError
 from minik8s.proxy.rules import PortRules, Settings, port_rules, restore_input
 from minik8s.proxy.service import ServicePort
 from minik8s.proxy.sync_runner import MAX_RETRY, run_bounded_frequency
 from minik8s.proxy.tracker import ChangeTracker, PortId
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 

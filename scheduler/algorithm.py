@@ -16,12 +16,12 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.scheduler.cache import Cache, DryRunView
+from minik8s.scheduler.backend.cache import Cache, DryRunView
+from minik8s.scheduler.backend.nominator import Nominator
 from minik8s.scheduler.diagnosis import FitError
-from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, first_rejection
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.nominator import Nominator
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, first_rejection
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 
 #: Searches stop early only in clusters larger than this, and never with fewer feasible nodes than this.
 _MIN_FEASIBLE = 100

@@ -8,7 +8,7 @@ from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.pod import PodInfo
 
 log = logging.getLogger(__name__)
 

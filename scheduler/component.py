@@ -11,11 +11,8 @@ from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase import liveness
-from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
-from minik8s.componentbase.retrylog import RetryLog
-from minik8s.componentbase.world import MACHINE, World, current_world, enter
 from minik8s.kubeclient import (
     ApiError,
     Client,
@@ -31,22 +28,25 @@ from minik8s.kubeclient.secureserving import SecureHealthServer
 from minik8s.kubeclient.sharing import Deduplicator
 from minik8s.scheduler import metrics
 from minik8s.scheduler.algorithm import Algorithm
+from minik8s.scheduler.backend.cache import Cache
+from minik8s.scheduler.backend.nominator import Nominator
+from minik8s.scheduler.backend.queue import SchedulingQueue
 from minik8s.scheduler.binding import PodWriter, Reservation, Reservations
-from minik8s.scheduler.cache import Cache
 from minik8s.scheduler.devices import Devices
 from minik8s.scheduler.eventhandlers import EventHandlers
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo, trimmed
 from minik8s.scheduler.loop import SchedulingLoop
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.nominator import Nominator
 from minik8s.scheduler.options import Options
 from minik8s.scheduler.plugins import default_plugins
 from minik8s.scheduler.plugins.dynamic_resources import DynamicResources
 from minik8s.scheduler.plugins.volume_binding import VolumeBinding
-from minik8s.scheduler.pod import PodInfo, trimmed
-from minik8s.scheduler.queue import SchedulingQueue
 from minik8s.scheduler.setup import Setup
 from minik8s.scheduler.volumes import Storage
 from minik8s.scheduler.workloads import WorkloadSelectors
+from minik8s.util.backoff import Backoff
+from minik8s.util.retrylog import RetryLog
+from minik8s.util.world import MACHINE, World, current_world, enter
 
 if TYPE_CHECKING:
     from minik8s.scheduler.configuration.schema import Configuration

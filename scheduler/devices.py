@@ -8,15 +8,16 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
-from minik8s.apimachinery import meta, quantity, resourceclaims
+from minik8s.api import resourceclaims
+from minik8s.api.resourceclaims import DeviceId
+from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.quantity import Quantity
-from minik8s.apimachinery.resourceclaims import DeviceId
 from minik8s.kubeclient import ApiError, Client, Informer, TransportError
 from minik8s.scheduler.binding import NotBound
-from minik8s.scheduler.event import ClusterEvent
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.ondemand import EventHandler, LazyInformers
-from minik8s.scheduler.pod import PodInfo
 
 log = logging.getLogger(__name__)
 

@@ -3,8 +3,8 @@
 from collections import Counter
 from collections.abc import Iterable, Mapping
 
-from minik8s.apimachinery import nodeverdicts
-from minik8s.scheduler.framework import Rejection
+from minik8s.api import nodeverdicts
+from minik8s.scheduler.framework.interface import Rejection
 
 #: The longest message that fits in an event or a condition.
 _MAX_MESSAGE_LENGTH = 1024

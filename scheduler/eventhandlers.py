@@ -5,13 +5,13 @@ from collections.abc import Container, Sequence
 
 from minik8s.apimachinery import v1
 from minik8s.kubeclient import Informer, InformerFactory
-from minik8s.scheduler._nomination import end_nomination
-from minik8s.scheduler.cache import Cache
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.nominator import Nominator
+from minik8s.scheduler.backend.cache import Cache
+from minik8s.scheduler.backend.nominator import Nominator
+from minik8s.scheduler.backend.queue import SchedulingQueue
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.pod import PodInfo
+from minik8s.scheduler.nomination import end_nomination
 from minik8s.scheduler.ondemand import LazyInformers
-from minik8s.scheduler.pod import PodInfo
-from minik8s.scheduler.queue import SchedulingQueue
 
 log = logging.getLogger(__name__)
 

@@ -13,23 +13,23 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from minik8s.apimachinery import v1
-from minik8s.componentbase import wait
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, EventRecorder, TransportError
 from minik8s.scheduler import metrics
-from minik8s.scheduler._nomination import end_nomination
 from minik8s.scheduler.algorithm import Algorithm
+from minik8s.scheduler.backend.cache import Cache
+from minik8s.scheduler.backend.nominator import Nominator
+from minik8s.scheduler.backend.queue import QueuedPodInfo, SchedulingQueue
 from minik8s.scheduler.binding import NotBound, PodWriter, Reservation, write_best_effort
-from minik8s.scheduler.cache import Cache
 from minik8s.scheduler.diagnosis import FitError
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.nominator import Nominator
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
+from minik8s.scheduler.nomination import end_nomination
 from minik8s.scheduler.preemption import Candidate, NotPreempting, preempt
 from minik8s.scheduler.priority_lock import PriorityLock
-from minik8s.scheduler.queue import QueuedPodInfo, SchedulingQueue
+from minik8s.util import wait
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 

@@ -5,7 +5,7 @@ from functools import partial
 
 from prometheus_client import Counter, Gauge, Histogram
 
-from minik8s.componentbase.world import MACHINE, World, current_world
+from minik8s.util.world import MACHINE, World, current_world
 
 _ATTEMPT_BUCKETS = tuple(0.001 * 2**n for n in range(15))
 _E2E_BUCKETS = tuple(0.01 * 2**n for n in range(20))

@@ -7,8 +7,8 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.pod import PodInfo
 
 EventHandler = Callable[[ClusterEvent, Any, Any], None]
 

@@ -5,7 +5,7 @@ from typing import NamedTuple, TypeVar
 
 from minik8s.apimachinery.selectors import EQUALS, IN, Selector
 from minik8s.scheduler.affinity import PodAffinityTerm
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.pod import PodInfo
 
 _K = TypeVar("_K")
 #: Pods by the name of their node.

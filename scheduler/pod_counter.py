@@ -9,9 +9,9 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Protocol
 
 from minik8s.apimachinery.selectors import Selector
-from minik8s.scheduler.node import NodeInfo
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.placed import PlacedPods, Topology
-from minik8s.scheduler.pod import PodInfo
 
 _MAX_COUNTERS = 256
 #: For how many topologies a counter keeps its totals up to date. Workloads mostly spread over hosts and zones.

@@ -13,8 +13,8 @@ from minik8s.apimachinery import v1
 from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.scheduler.algorithm import Algorithm
 from minik8s.scheduler.diagnosis import FitError, availability
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 
 _NO_VICTIMS = "No preemption victims found for incoming pod"
 _NOT_HELPFUL = "Preemption is not helpful for scheduling"

@@ -5,8 +5,8 @@ CPU is in millicores, everything else in its base unit (bytes or counts).
 
 from collections.abc import Mapping
 
+from minik8s.api.podresources import add, aggregate_resources, raise_to, whole_amounts
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.podresources import add, aggregate_resources, raise_to, whole_amounts
 
 #: Default requests used in scoring only (never in filtering), so that pods without requests do not all land on one
 #: node.

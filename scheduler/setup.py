@@ -5,10 +5,10 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 
 from minik8s.scheduler.algorithm import Algorithm
+from minik8s.scheduler.backend.queue import BACKOFF_SECONDS
 from minik8s.scheduler.binding import PodWriter
-from minik8s.scheduler.framework import Plugin
-from minik8s.scheduler.pod import PodInfo
-from minik8s.scheduler.queue import BACKOFF_SECONDS
+from minik8s.scheduler.framework.interface import Plugin
+from minik8s.scheduler.framework.pod import PodInfo
 
 
 @dataclass(frozen=True, kw_only=True)

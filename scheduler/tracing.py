@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from minik8s.componentbase.tracing.spans import now_micros
-from minik8s.scheduler.framework import Plugin, Rejection
-from minik8s.scheduler.node import NodeInfo
+from minik8s.scheduler.framework.interface import Plugin, Rejection
+from minik8s.scheduler.framework.node import NodeInfo
 
 if TYPE_CHECKING:
     from minik8s.componentbase.tracing.tracehooks import OpenSpan

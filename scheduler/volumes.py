@@ -4,13 +4,14 @@ import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta, volumes
+from minik8s.api import volumes
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, Informer, TransportError
 from minik8s.scheduler.binding import NotBound
-from minik8s.scheduler.event import ClusterEvent
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.ondemand import LazyInformers
-from minik8s.scheduler.pod import PodInfo
 
 #: Upstream's ``bindTimeoutSeconds``.
 _BIND_SECONDS = 600.0

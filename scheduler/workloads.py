@@ -2,7 +2,7 @@
 
 from minik8s.apimachinery.selectors import Selector, from_label_selector, from_set
 from minik8s.kubeclient import Informer, labelindex
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.pod import PodInfo
 
 
 class WorkloadSelectors:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.componentbase.host import diskspace
+from minik8s.util.host import diskspace
 
 #: The kubelet's default hard eviction threshold for ``nodefs.available``.
 THRESHOLD_PERCENT = 3

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 from unittest import mock
 
 from minik8s.diagnosis import survey
-from minik8s.diagnosis._facts import store
+from minik8s.diagnosis.facts import store
 from tests.waiting import holds
 
 #: A pod that is starting or stopping is a finding, and so is a container that has not yet outlived its last run.

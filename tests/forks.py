@@ -34,7 +34,7 @@ _CLI_PACKAGES = ("cmd", "describers", "generators", "kustomize", "printers", "re
 #: Module -> what its fork server imports besides what ``__main__`` does.
 _PRELOADED = {
     "minik8s.apiserver": (),
-    "minik8s.cli": ("minik8s.componentbase.formats.reader", "minik8s.apimachinery.patch.strategic_diff"),
+    "minik8s.cli": ("minik8s.util.formats.reader", "minik8s.apimachinery.patch.strategic_diff"),
     "minik8s.controllers": (),
     "minik8s.etcd_raft": (),
     "minik8s.scheduler": (),

@@ -9,7 +9,7 @@ import logging
 import pytest
 
 from minik8s.componentbase import handlererrors
-from minik8s.componentbase.world import MACHINE
+from minik8s.util.world import MACHINE
 
 _records = []
 

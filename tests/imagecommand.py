@@ -5,9 +5,9 @@ from typing import Any
 
 import orjson
 
-from minik8s._images import requests
-from minik8s._images.requests import Request, Result, Target
-from minik8s.kubelet.cri import imagecommand
+from minik8s.images import requests
+from minik8s.images.requests import Request, Result, Target
+from minik8s.kubelet.cri.imagecommand import operations
 
 #: Each verb's request, and its operand with argparse's ``nargs``. The other fields are flags.
 _VERBS: dict[str, tuple[Any, str, str | None]] = {
@@ -53,7 +53,7 @@ def main(argv: list[str]) -> int:
     """Carry out the request in this process, and return the exit code."""
     options, request = _parse(argv)
     result = Result()
-    code = imagecommand._execute(Target(options.store or "", options.engine or ""), request, result)
+    code = operations._execute(Target(options.store or "", options.engine or ""), request, result)
     names = [*(image.name for image in result.loaded if options.verb != "adopt"), *result.removed]
     reports = [orjson.dumps(image._asdict()).decode() for image in result.loaded]
     for path, lines in ((options.record, names), (options.report, reports)):

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.testrunner._pinned import KUBECTL
+from minik8s.testrunner.pinned import KUBECTL
 from minik8s.testrunner.prerequisites import KUBECTL_VERSION
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES
-from minik8s.componentbase.host import roots
+from minik8s.util.host import roots
 
 _server: "pytest.StashKey[RecordingServer]" = pytest.StashKey()
 

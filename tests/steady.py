@@ -6,7 +6,7 @@ import selectors
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from minik8s.componentbase.world import World, enter
+from minik8s.util.world import World, enter
 
 
 class _Selector(selectors.DefaultSelector):

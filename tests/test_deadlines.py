@@ -13,6 +13,6 @@ def test_only_long_deadlines_grow_with_the_load(monkeypatch, timeout, deadline):
     clock = iter(range(1000))
     with monkeypatch.context() as patch:
         patch.setattr(os, "getloadavg", lambda: (3 * len(os.sched_getaffinity(0)), 0, 0))
-        patch.setattr("minik8s.componentbase.wait.time", type("Clock", (), {"monotonic": clock.__next__, "sleep": id}))
+        patch.setattr("minik8s.util.wait.time", type("Clock", (), {"monotonic": clock.__next__, "sleep": id}))
         with pytest.raises(NotInTime, match=f"not within {deadline} s"):
             object.__new__(Cluster).wait_until(lambda: False, timeout)

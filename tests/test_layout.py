@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from minik8s import TOP_LEVEL
-from minik8s._images import layout
 from minik8s.checkout import source_path
+from minik8s.images import layout
 from tests.conftest import REPOSITORY
 from tests.typedmodel import old_spellings
 
@@ -18,9 +18,9 @@ MAX_COLUMNS = 120
 MAY_IMPORT_PRIVATE_NAMES = ("benchmarks", "tests")
 #: Everything else runs programs through the first of these, which has a default timeout.
 MAY_CALL_SUBPROCESS = (
-    "minik8s/componentbase/host/programs.py",
-    "minik8s/_installer/",  # it stands alone
-    "minik8s/componentbase/optional.py",  # the installer and the build load it alone
+    "minik8s/util/host/programs.py",
+    "minik8s/installer/",  # it stands alone
+    "minik8s/util/optional.py",  # the installer and the build load it alone
     "apiserver/openapi/descriptions.py",  # the build runs it before minik8s is installed
     "minik8s/cluster/host/scope.py",  # it starts a daemon in a session of its own
     "minik8s/testing/cluster.py",  # its API has subprocess's CompletedProcess and TimeoutExpired
@@ -127,11 +127,11 @@ def test_only_the_images_package_spells_the_names_on_disk():
         "imagestore/|imagecache|layerholds": f'"(?!host")({names})"',
     }
     found = []
-    for path in (path for path in checked_files() if not str(path).startswith(("minik8s/_images/layout.py", "tests/"))):
+    for path in (path for path in checked_files() if not str(path).startswith(("minik8s/images/layout.py", "tests/"))):
         source = (REPOSITORY / path).read_text()
         patterns = [pattern for place, pattern in forbidden.items() if re.search(place, str(path))]
         found += [f"{path}: {match[0]}" for pattern in patterns for match in re.finditer(pattern, source)]
-    assert not found, "use minik8s/_images/layout.py:\n" + "\n".join(found)
+    assert not found, "use minik8s/images/layout.py:\n" + "\n".join(found)
 
 
 def test_no_test_file_is_imported():
@@ -149,7 +149,7 @@ def test_programs_are_run_in_one_way():
 def test_trees_are_removed_in_one_way():
     # These run before minik8s is installed, stand apart from it, or remove only the few files that they have written.
     exempt = (
-        "minik8s/_installer/",
+        "minik8s/installer/",
         "minik8s/checkout.py",
         "etcd_raft/",
         "kubelet/images/host.py",
@@ -157,7 +157,7 @@ def test_trees_are_removed_in_one_way():
         "tests/",
     )
     callers = [str(path) for path in checked_files() if "rmtree" in (REPOSITORY / path).read_text()]
-    assert not [path for path in callers if not path.startswith(exempt)], "use minik8s/componentbase/host/trees.py"
+    assert not [path for path in callers if not path.startswith(exempt)], "use minik8s/util/host/trees.py"
 
 
 @pytest.mark.parametrize(

@@ -97,7 +97,7 @@ def test_a_project_with_packages_named_as_ours_starts_a_cluster_on_the_oldest_de
     finally:
         run([*command, "down", "--name", "beside", "--purge"], cwd=project, **home)
     # With what a cluster loads late.
-    imports = "import controllers, minik8s.kubeclient, minik8s.kubelet.csi.client"
+    imports = "import controllers, minik8s.kubeclient, minik8s.kubelet.volumes.csi.client"
     mine = run([python, "-c", f"{imports}; print(controllers.OWNER)"], cwd=project)
     assert mine == "the operator, not minik8s: controllers\n"
     as_json = (
@@ -119,7 +119,7 @@ def test_the_wheel_has_what_compose_needs_to_build_its_image(wheel: Path, tmp_pa
     script = "from minik8s.cluster.providers.compose import _files; print(_files.ROOT, *_files.build_context())"
     root, *names = subprocess.check_output([sys.executable, "-c", script], cwd=tmp_path, text=True).split()
     assert Path(root) == tmp_path
-    assert {"Dockerfile", "setup.py", "dependencies.lock", "cli/__main__.py", "minik8s/_installer/lock.py"} <= {*names}
+    assert {"Dockerfile", "setup.py", "dependencies.lock", "cli/__main__.py", "minik8s/installer/lock.py"} <= {*names}
     assert not [name for name in names if name.startswith("minik8s/cli/")]
 
 

@@ -40,7 +40,7 @@ def test_draws(number, text):
 """
 
 FAILING_ON_A_DISK = """
-from minik8s.componentbase.host import diskspace
+from minik8s.util.host import diskspace
 
 def test_fails():
     diskspace.containing = lambda _: diskspace.Disk("/", 100 * 10**6, {free} * 10**6, True)

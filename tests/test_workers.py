@@ -13,7 +13,7 @@ def test_the_lists_name_what_exists() -> None:
 def test_files_that_share_a_cluster_are_one_unit_and_the_long_ones_come_first() -> None:
     assert workers.unit("tests/apiserver/fuzz/test_openapi.py") == "tests/apiserver/fuzz"
     assert workers.unit("tests/e2e/test_down.py") == "tests/e2e/test_down.py"
-    assert workers.rank("tests/outages/test_outages.py") < workers.rank("tests/scheduler/test_queue.py") == 0
+    assert workers.rank("tests/outages/test_outages.py") < workers.rank("tests/scheduler/backend/test_queue.py") == 0
     assert workers.rank("tests/e2e/compose/test_1_start.py") == workers.rank("tests/e2e/compose/test_6_image.py")
 
 

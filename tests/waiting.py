@@ -5,9 +5,9 @@ import inspect
 import os
 import time
 
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.host import system
-from minik8s.componentbase.world import current_world
+from minik8s.util.backoff import Backoff
+from minik8s.util.host import system
+from minik8s.util.world import current_world
 
 _MOST_SLOWDOWN = 5
 #: A long wait pauses for a tenth of its time so far, up to this.

@@ -18,7 +18,7 @@ from pathlib import Path, PurePath
 
 import psutil
 
-from minik8s.componentbase.host import system
+from minik8s.util.host import system
 from tests import times
 
 #: A single worker leaves its core idle nearly half of the time, waiting for processes, leases and grace periods.

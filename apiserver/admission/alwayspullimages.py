@@ -1,6 +1,6 @@
 """The AlwaysPullImages plugin: keeps pods from using a node's cached private image without credentials for it."""
 
-from minik8s.apimachinery.poddefaults import containers_of
+from minik8s.api.poddefaults import containers_of
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 
 

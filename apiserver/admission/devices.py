@@ -4,7 +4,7 @@ status.
 
 from collections.abc import Iterator
 
-from minik8s.apimachinery import resourceclaims
+from minik8s.api import resourceclaims
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin

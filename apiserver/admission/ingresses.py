@@ -1,6 +1,6 @@
 """The DefaultIngressClass plugin: sets the default IngressClass on an Ingress that names none."""
 
-from minik8s.apimachinery.classes import newest
+from minik8s.api.classes import newest
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister

@@ -4,9 +4,9 @@ bounds.
 Upstream: ``plugin/pkg/admission/limitranger``.
 """
 
+from minik8s.api.podresources import pod_limits, pod_requests
 from minik8s.apimachinery import errors, meta, quantity
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.podresources import pod_limits, pod_requests
 from minik8s.apimachinery.quantity import Quantity
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister

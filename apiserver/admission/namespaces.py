@@ -8,7 +8,7 @@ from minik8s.apimachinery import errors, resources
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.storage import Store
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 IMMORTAL = ("default", "kube-system", "kube-public")
 #: How long a namespace deleted through this server is read from the store, as upstream, because the cache may lag.

@@ -3,7 +3,7 @@
 A stored policy can still be changed and deleted. The kubelets start no pod that it selects.
 """
 
-from minik8s._policies import SWITCH_OFF
+from minik8s.api.policies import SWITCH_OFF
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 
 

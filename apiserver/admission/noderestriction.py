@@ -8,14 +8,15 @@ the node authorizer. Upstream: ``plugin/pkg/admission/noderestriction``.
 from base64 import b64decode
 from typing import Any
 
-from minik8s.apimachinery import errors, hollow
+from minik8s.api import hollow
+from minik8s.api.staticpods import referenced_resource
+from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apimachinery.staticpods import referenced_resource
-from minik8s.apiserver.admission._nodetokens import cached, check_audience
-from minik8s.apiserver.admission._podcertificates import check_request
 from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.admission.nodetokens import cached, check_audience
+from minik8s.apiserver.admission.podcertificates import check_request
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.node import GROUP, LEASE_NAMESPACE, PREFIX, node_name
 from minik8s.apiserver.context import Context

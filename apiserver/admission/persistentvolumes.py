@@ -4,8 +4,8 @@ checks.
 Upstream: ``plugin/pkg/admission/storage``.
 """
 
+from minik8s.api.classes import default_storage_class
 from minik8s.apimachinery import quantity
-from minik8s.apimachinery.classes import default_storage_class
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister

@@ -6,8 +6,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission._ownerreferences import OwnerReferencesPermissionEnforcement
-from minik8s.apiserver.admission._podresize import PodResizeValidator
 from minik8s.apiserver.admission.alwayspullimages import AlwaysPullImages
 from minik8s.apiserver.admission.certificates import (
     CertificateApproval,
@@ -27,11 +25,13 @@ from minik8s.apiserver.admission.loopbackendpoints import RefuseLoopbackEndpoint
 from minik8s.apiserver.admission.namespaces import NamespaceLifecycle
 from minik8s.apiserver.admission.networkpolicies import RefuseNetworkPolicies
 from minik8s.apiserver.admission.noderestriction import NodeRestriction
+from minik8s.apiserver.admission.ownerreferences import OwnerReferencesPermissionEnforcement
 from minik8s.apiserver.admission.persistentvolumes import (
     DefaultStorageClass,
     PersistentVolumeClaimResize,
     StorageObjectInUseProtection,
 )
+from minik8s.apiserver.admission.podresize import PodResizeValidator
 from minik8s.apiserver.admission.podsecurity import PodSecurity, settings
 from minik8s.apiserver.admission.policies.authz import ParamAuthorization
 from minik8s.apiserver.admission.policies.plugin import MutatingPolicies, ValidatingPolicies
@@ -44,8 +44,8 @@ from minik8s.apiserver.admission.topologylabels import PodTopologyLabels
 from minik8s.apiserver.admission.webhooks.plugins import MutatingWebhooks, ValidatingWebhooks
 from minik8s.apiserver.authorization.escalation import Escalation
 from minik8s.apiserver.context import Context
-from minik8s.componentbase.formats import reader
-from minik8s.componentbase.formats.shapes import mismatch
+from minik8s.util.formats import reader
+from minik8s.util.formats.shapes import mismatch
 
 #: Upstream's names in upstream's order. Few of the plugins that upstream disables by default are implemented.
 ORDER = (
@@ -130,7 +130,7 @@ def _factories(context: Context, configured: dict[str, Object]) -> dict[str, Cal
         return OwnerReferencesPermissionEnforcement(context.authorizer)
 
     def image_policy() -> Plugin:
-        from minik8s.apiserver.admission._imagepolicy import ImagePolicyWebhook  # rarely enabled
+        from minik8s.apiserver.admission.imagepolicy import ImagePolicyWebhook  # rarely enabled
 
         return ImagePolicyWebhook(configured.get("ImagePolicyWebhook", {}))
 

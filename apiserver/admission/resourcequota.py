@@ -10,19 +10,19 @@ resource quota controller refunds the charge for an object whose write fails lat
 import asyncio
 from collections.abc import Iterable
 
+from minik8s.api.podresources import Amounts
+from minik8s.api.resourcequota import IGNORED, Evaluator, evaluators, in_all_scopes, scope_selectors
 from minik8s.apimachinery import errors, quantity
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.podresources import Amounts
 from minik8s.apimachinery.quantity import Quantity
-from minik8s.apimachinery.resourcequota import IGNORED, Evaluator, evaluators, in_all_scopes, scope_selectors
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.storage.store import RevisionConflict
-from minik8s.componentbase import wait
-from minik8s.componentbase.world import current_world
+from minik8s.util import wait
+from minik8s.util.world import current_world
 
 _ZERO = Quantity(0)
 #: Retries of a charge after a conflict, and seconds that a request waits in the queue.

@@ -9,7 +9,7 @@ from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.timeslice import sliced
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 _MISMATCH = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"
 

@@ -6,9 +6,9 @@ Upstream: ``plugin/pkg/admission/serviceaccount``.
 import asyncio
 from collections.abc import Iterator
 
+from minik8s.api.poddefaults import token_projection
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.poddefaults import token_projection
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.context import Context
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import served
 from minik8s.apiserver.aggregation import priorities
-from minik8s.apiserver.aggregation._metrics import AvailabilityCollector
+from minik8s.apiserver.aggregation.metrics import AvailabilityCollector
 from minik8s.apiserver.aggregation.priorities import Priority
 from minik8s.apiserver.authentication.requestheader import names_of
 from minik8s.apiserver.cacher import Change

@@ -4,7 +4,7 @@ and messages.
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds.apiservice import AVAILABLE
+from minik8s.apiserver.registry.apiservice import AVAILABLE
 
 
 def _condition(status: str, reason: str, message: str) -> Object:

@@ -3,7 +3,7 @@ server.
 """
 
 from minik8s.apiserver.authentication.user import MASTERS_GROUP, User
-from minik8s.componentbase.net.httpstream import HttpError
+from minik8s.net.httpstream import HttpError
 
 #: The user of the aggregator's own requests, such as discovery checks.
 AGGREGATOR = User("system:kube-aggregator", (MASTERS_GROUP,))

@@ -20,8 +20,8 @@ import orjson
 import minik8s
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.openapi import v2_protobuf
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.host import programs
+from minik8s.util.formats import jsonvalue
+from minik8s.util.host import programs
 
 log = logging.getLogger(__name__)
 _TIMEOUT_SECONDS = 30.0

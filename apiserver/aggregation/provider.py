@@ -21,14 +21,14 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.discovery import conversion
 from minik8s.apiserver.endpoint import copy_of
 from minik8s.apiserver.handlers import commit
-from minik8s.apiserver.registry.kinds.apiservice import AVAILABLE
+from minik8s.apiserver.registry.apiservice import AVAILABLE
 from minik8s.apiserver.webhooks.client import CallFailed, read, trust
 from minik8s.apiserver.webhooks.services import find, resolve
-from minik8s.componentbase import wait
-from minik8s.componentbase.auth import servercerts
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.net import httpstream
-from minik8s.componentbase.net.httpstream import HttpError, Location
+from minik8s.net import httpstream
+from minik8s.net.httpstream import HttpError, Location
+from minik8s.net.tls import servercerts
+from minik8s.util import wait
+from minik8s.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"

@@ -17,8 +17,8 @@ from minik8s.apiserver.handlers.subresources.links import Links
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream, page_not_found, text_response
 from minik8s.apiserver.webhooks.client import CallFailed
-from minik8s.componentbase.net import httpstream
-from minik8s.componentbase.net.httpstream import HttpError, Location
+from minik8s.net import httpstream
+from minik8s.net.httpstream import HttpError, Location
 
 #: The timeout for discovery and OpenAPI requests.
 _DISCOVERY_SECONDS = 5.0

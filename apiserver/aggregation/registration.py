@@ -18,7 +18,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.ensure import ensure
-from minik8s.apiserver.registry.kinds.apiservice import AVAILABLE, LOCAL
+from minik8s.apiserver.registry.apiservice import AVAILABLE, LOCAL
 from minik8s.apiserver.storage.store import RevisionConflict
 from minik8s.etcd_raft.client import EtcdError
 

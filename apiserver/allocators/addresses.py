@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 _RANDOM_ATTEMPTS = 64
 

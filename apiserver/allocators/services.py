@@ -4,21 +4,21 @@ from collections.abc import Iterator
 
 import orjson
 
+from minik8s.api.validation.service_rules import (
+    has_cluster_ip,
+    wants_cluster_ip,
+    wants_health_check_port,
+    wants_node_ports,
+)
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.allocators.addresses import AddressRange, NotInRange, canonical, ranges
 from minik8s.apiserver.cacher import ResourceCache
-from minik8s.apiserver.registry.kinds.service_rules import (
-    has_cluster_ip,
-    wants_cluster_ip,
-    wants_health_check_port,
-    wants_node_ports,
-)
 from minik8s.apiserver.storage import Codec, Store
 from minik8s.apiserver.storage.store import ExtraKeys
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 PORTS = "ranges/servicenodeports/"
 _RANDOM_ATTEMPTS = 64

@@ -10,7 +10,7 @@ from minik8s.apiserver.authorization.action import action_of
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.webhooks.generic import GenericWebhook
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 
 class PolicyAuditor:

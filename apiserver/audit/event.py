@@ -8,14 +8,14 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object, format_micro, new_uid
-from minik8s.apiserver import _redaction
+from minik8s.apiserver import redaction
 from minik8s.apiserver.audit.policy import LEVELS, REQUEST, REQUEST_RESPONSE, Decision
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.encoding.pieces import Pieces, whole
 from minik8s.apiserver.handlers.decode import PROTOBUF, from_protobuf, media_type
 from minik8s.apiserver.request import Receive, Request
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 #: The most characters kept of a client's ``Audit-ID``, which correlates the logs of several servers.
@@ -134,7 +134,7 @@ class AuditContext:
         if isinstance(response_object, dict) and response_object.get("kind") == "Status":
             if self._may_quote_credentials():
                 error = StatusError.from_status(response_object)
-                response_object = StatusError(error.code, error.reason, _redaction.summary(error)).status()
+                response_object = StatusError(error.code, error.reason, redaction.summary(error)).status()
             event["responseStatus"] = {k: v for k, v in response_object.items() if k not in ("kind", "apiVersion")}
         else:
             event["responseStatus"] = {"metadata": {}, "code": self.status}
@@ -146,7 +146,7 @@ class AuditContext:
     def _may_quote_credentials(self) -> bool:
         """Return whether this is a refused write to a Secret or a token review, and the policy records no bodies."""
         refused_write = self.status >= 400 and self._request.method != "GET"
-        return refused_write and self.decision.level < REQUEST and self._request.info.plural in _redaction.CONFIDENTIAL
+        return refused_write and self.decision.level < REQUEST and self._request.info.plural in redaction.CONFIDENTIAL
 
     def _add_object(self, event: Object, field: str, obj: Any) -> None:
         """Add a request or response object to the event. One too deeply nested to serialize is omitted, so that it

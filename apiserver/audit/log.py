@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 from typing import BinaryIO
 
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 _MIB = 1 << 20
 _DAY = 86_400

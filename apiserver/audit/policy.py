@@ -8,8 +8,8 @@ from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
-from minik8s.componentbase.formats import reader
-from minik8s.componentbase.formats.shapes import mismatch
+from minik8s.util.formats import reader
+from minik8s.util.formats.shapes import mismatch
 
 NONE, METADATA, REQUEST, REQUEST_RESPONSE = range(4)
 LEVELS = ("None", "Metadata", "Request", "RequestResponse")

@@ -7,7 +7,7 @@ from collections import deque
 import orjson
 
 from minik8s.apiserver.webhooks.generic import GenericWebhook, WebhookError
-from minik8s.componentbase import wait
+from minik8s.util import wait
 
 log = logging.getLogger(__name__)
 #: The buffer size in events (upstream's default). Further events are dropped, and that is logged.

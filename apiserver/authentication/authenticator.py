@@ -15,8 +15,8 @@ from minik8s.apiserver.authentication.serviceaccount import InvalidToken, Servic
 from minik8s.apiserver.authentication.user import ANONYMOUS, UNAUTHENTICATED_GROUP, TokenAuthenticator, User
 from minik8s.apiserver.metrics import Family, Histogram, histogram
 from minik8s.apiserver.request import Request
-from minik8s.componentbase.world import current_world
-from minik8s.componentbase.x509.certificate import CertificateError
+from minik8s.net.x509.certificate import CertificateError
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 NOBODY = User(ANONYMOUS, (UNAUTHENTICATED_GROUP,))

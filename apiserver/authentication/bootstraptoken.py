@@ -5,10 +5,10 @@
 import hmac
 from collections.abc import Sequence
 
-from minik8s.apimachinery import bootstraptokens as tokens
+from minik8s.api import bootstraptokens as tokens
 from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, Identity, User
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 _BOOTSTRAPPERS = "system:bootstrappers"
 

@@ -1,7 +1,7 @@
 """Authenticates the ID tokens of OpenID Connect providers, such as Dex or Keycloak.
 
-``_config`` reads the issuers from ``--authentication-config`` or the ``--oidc-*`` flags. A token goes to the issuer
-that it names: ``_verifier`` checks its signature, and ``_claims`` makes a user of it.
+``config`` reads the issuers from ``--authentication-config`` or the ``--oidc-*`` flags. A token goes to the issuer
+that it names: ``verifier`` checks its signature, and ``claims`` makes a user of it.
 """
 
 import asyncio
@@ -12,14 +12,15 @@ from collections.abc import Collection, Sequence
 
 import orjson
 
-from minik8s.apiserver.authentication import _claims, _config
-from minik8s.apiserver.authentication._verifier import REFETCH_SECONDS, Verifier
+from minik8s.apiserver.authentication import config
+from minik8s.apiserver.authentication.claims import user_of
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.authentication.user import Identity
+from minik8s.apiserver.authentication.verifier import REFETCH_SECONDS, Verifier
 from minik8s.apiserver.options.identity import IdentityOptions
 from minik8s.apiserver.timeslice import sliced
 from minik8s.apiserver.webhooks.generic import WebhookError
-from minik8s.componentbase.formats import reader
+from minik8s.util.formats import reader
 
 log = logging.getLogger(__name__)
 ALGORITHMS = ("ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "RS256", "RS384", "RS512")
@@ -36,13 +37,13 @@ class OpenIdTokens:
         if self._file:
             try:
                 self._content = reader.read_bytes(self._file)
-                configuration = _config.parse(self._content, self._file, service_account_issuers)
+                configuration = config.parse(self._content, self._file, service_account_issuers)
             except ValueError as error:
                 raise ValueError(f"--authentication-config: {error}") from None
             self.anonymous = configuration.anonymous
             entries = configuration.jwt
         else:
-            entries = [_config.from_flags(options)]
+            entries = [config.from_flags(options)]
         algorithms = ALGORITHMS if self._file else options.oidc_signing_algs
         if unknown := [name for name in algorithms if name not in ALGORITHMS]:
             raise ValueError(f"--oidc-signing-algs: {unknown[0]!r} is not one of {', '.join(ALGORITHMS)}")
@@ -55,7 +56,7 @@ class OpenIdTokens:
         entry, verifier = self._issuers[issuer]
         claims = await verifier.verify(token)
         try:
-            return await sliced(_claims.user_of, claims, entry), ()
+            return await sliced(user_of, claims, entry), ()
         except ValueError as error:
             raise InvalidToken(f"oidc: {error}") from None
 
@@ -82,7 +83,7 @@ class OpenIdTokens:
         content = reader.read_bytes(self._file)
         if content == self._content:
             return
-        configuration = _config.parse(content, self._file, self._service_account_issuers)
+        configuration = config.parse(content, self._file, self._service_account_issuers)
         if configuration.anonymous != self.anonymous:
             raise ValueError(f"{self._file}: anonymous: changed from initial configuration file; that needs a restart")
         issuers = {}

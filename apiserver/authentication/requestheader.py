@@ -15,9 +15,9 @@ from minik8s.apiserver.authentication import x509
 from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, User
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.request import Request
-from minik8s.componentbase.auth import clientcerts
-from minik8s.componentbase.x509.certificate import CertificateError
-from minik8s.componentbase.x509.verify import Pool
+from minik8s.net.tls import clientcerts
+from minik8s.net.x509.certificate import CertificateError
+from minik8s.net.x509.verify import Pool
 
 
 class FrontProxy:

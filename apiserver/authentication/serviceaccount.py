@@ -14,8 +14,8 @@ from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object, parse_time
 from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, User
 from minik8s.apiserver.cacher import Cacher
-from minik8s.componentbase.auth.tokenkeys import Keys
-from minik8s.componentbase.world import current_world
+from minik8s.componentbase.tokenkeys import Keys
+from minik8s.util.world import current_world
 
 _PREFIX = "system:serviceaccount:"
 _LEGACY_ISSUER = "kubernetes/serviceaccount"

@@ -10,7 +10,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, Identity, User
 from minik8s.apiserver.webhooks.generic import GenericWebhook, WebhookError
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 _CACHE_SIZE = 4096

@@ -4,9 +4,9 @@ import hashlib
 from typing import Any
 
 from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, User
-from minik8s.componentbase.auth import clientcerts, peercerts
-from minik8s.componentbase.x509.certificate import ORGANIZATION, CertificateError
-from minik8s.componentbase.x509.verify import Chain
+from minik8s.net.tls import clientcerts, peercerts
+from minik8s.net.x509.certificate import ORGANIZATION, CertificateError
+from minik8s.net.x509.verify import Chain
 
 _CREDENTIAL = "authentication.kubernetes.io/credential-id"
 _UID = "1.3.6.1.4.1.57683.2"

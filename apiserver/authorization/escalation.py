@@ -20,7 +20,7 @@ from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.authorization.rbac import GROUP, binding_of
 from minik8s.apiserver.authorization.rules import Rule, compact, describe, missing, quoted
 from minik8s.apiserver.endpoint import copy_of
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 _EVERYTHING = (Rule(("*",), ("*",), ("*",)), Rule(("*",), urls=("*",)))
 _ROLES = ("roles", "clusterroles")

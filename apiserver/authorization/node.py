@@ -9,7 +9,7 @@ Upstream: ``plugin/pkg/auth/authorizer/node``.
 
 from collections.abc import Callable, Iterator
 
-from minik8s.apimachinery import resourceclaims, volumes
+from minik8s.api import resourceclaims, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action

@@ -12,7 +12,7 @@ from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import DENIED, Action, Decision, request_key
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.webhooks.generic import GenericWebhook, WebhookError
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 _CACHE_SIZE = 8192

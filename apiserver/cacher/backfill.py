@@ -14,9 +14,9 @@ from minik8s.apiserver.cacher.entry import Change
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.storage.store import Store
 from minik8s.apiserver.timeslice import next_turn
-from minik8s.componentbase.world import current_world
 from minik8s.etcd_raft.client import Compacted, EtcdError
 from minik8s.etcd_raft.client.results import Event
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 

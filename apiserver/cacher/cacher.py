@@ -24,8 +24,8 @@ from minik8s.apiserver.cacher.watcher import Outbox
 from minik8s.apiserver.storage.store import KeyValue, Page, Store
 from minik8s.apiserver.storage.undecryptable import ENCRYPTED, Undecryptable, unconfigured
 from minik8s.componentbase import handlererrors
-from minik8s.componentbase.retrylog import RetryLog
 from minik8s.etcd_raft.client import Compacted, EtcdError, WatchBatch
+from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
 

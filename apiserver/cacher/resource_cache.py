@@ -25,7 +25,7 @@ from minik8s.apiserver.cacher.sortedkeys import SortedKeys, scope_range
 from minik8s.apiserver.cacher.watcher import Matches, Outbox, Representation, Watcher
 from minik8s.apiserver.storage.codec import Codec
 from minik8s.componentbase import handlererrors
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 #: The history keeps between this many changes and that many.
 WINDOW_MIN = 512

@@ -11,8 +11,8 @@ from minik8s.apiserver.cacher.resource_cache import ResourceCache, index_values
 from minik8s.apiserver.cacher.sortedkeys import scope_range
 from minik8s.apiserver.cacher.watcher import Matches
 from minik8s.apiserver.timeslice import sliced
-from minik8s.componentbase.preemption import checkpoint, checkpointed
-from minik8s.componentbase.world import current_world
+from minik8s.util.preemption import checkpoint, checkpointed
+from minik8s.util.world import current_world
 
 #: How many objects are read from the snapshot at once, with and without decoding.
 _DECODED_SLICE = 250

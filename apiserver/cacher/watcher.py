@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import Protocol, TypeVar
 
 from minik8s.apiserver.cacher.entry import Attributes, Change, Entry
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 #: The buffer limit for one client. Bytes are shared between watchers, so this bounds delay more than memory.
 MAX_WAITING_BYTES = 16 << 20

@@ -4,7 +4,7 @@ import struct
 import zlib
 
 from minik8s.apiserver.encoding.pieces import Pieces
-from minik8s.componentbase.preemption import checkpointed
+from minik8s.util.preemption import checkpointed
 
 #: Deflate, with no flags, no time and an unknown operating system.
 _HEADER = b"\x1f\x8b\x08\0\0\0\0\0\0\xff"

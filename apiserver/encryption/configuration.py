@@ -11,7 +11,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.encryption.kms import KMSPlugin
 from minik8s.apiserver.encryption.providers import ENCRYPTED, IDENTITY, PROVIDERS, Key
 from minik8s.componentbase.flags import duration
-from minik8s.componentbase.formats import reader
+from minik8s.util.formats import reader
 
 
 class ResourceKeys(NamedTuple):

@@ -22,9 +22,9 @@ from minik8s.apiserver.encryption import envelope
 from minik8s.apiserver.encryption import kms_pb2 as pb
 from minik8s.apiserver.encryption.envelope import format_time, hashed
 from minik8s.apiserver.encryption.providers import ENCRYPTED, Key, KeyUnavailable, unreadable
-from minik8s.componentbase.world import current_world
-from minik8s.etcd_raft.grpc.client import Channel
-from minik8s.etcd_raft.grpc.status import RpcError
+from minik8s.net.grpc.client import Channel
+from minik8s.net.grpc.status import RpcError
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 

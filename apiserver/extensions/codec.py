@@ -15,8 +15,8 @@ from minik8s.apimachinery.schema import DecodeError
 from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.extensions.version import Version, read_metadata
 from minik8s.apiserver.storage import Codec
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.formats import jsonvalue
+from minik8s.util.preemption import checkpoint
 
 _LARGE_VALUE_BYTES = 128 * 1024
 #: How a number such as ``3.0`` ends in a stored value.

@@ -4,11 +4,11 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Any
 
+from minik8s.api.validation.objectmeta import CREATED_DESCRIPTION
 from minik8s.apimachinery import duration
 from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError, show
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Cell, Column
-from minik8s.apimachinery.validation.objectmeta import CREATED_DESCRIPTION
 from minik8s.apiserver.registry.strategy import NAME
 
 _AGE = {"name": "Age", "type": "date", "description": CREATED_DESCRIPTION, "jsonPath": ".metadata.creationTimestamp"}

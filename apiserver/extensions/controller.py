@@ -21,7 +21,7 @@ from minik8s.apiserver.extensions.conditions import condition, status
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.delete import delete_object
 from minik8s.apiserver.registry import Strategy
-from minik8s.apiserver.registry.kinds.customresource import CLEANUP_FINALIZER
+from minik8s.apiserver.registry.customresource import CLEANUP_FINALIZER
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.timeslice import sliced
 

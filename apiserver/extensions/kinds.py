@@ -30,7 +30,7 @@ from minik8s.apiserver.storage.codec import Codec
 from minik8s.apiserver.storage.store import Store
 from minik8s.apiserver.timeslice import sliced
 from minik8s.apiserver.webhooks.client import WebhookClient
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 log = logging.getLogger(__name__)
 #: Upstream's order, which ``kubectl api-resources -o wide`` shows.

@@ -4,17 +4,17 @@ apiextensions-apiserver.
 
 from typing import Any
 
+from minik8s.api.validation import objectmeta
 from minik8s.apimachinery import errors, names
 from minik8s.apimachinery.errors import FieldError, StatusError, go_type, invalid_value
 from minik8s.apimachinery.meta import FOREGROUND_FINALIZER, ORPHAN_FINALIZER, Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apimachinery.validation import objectmeta
 from minik8s.apiserver.extensions.columns import columns
 from minik8s.apiserver.extensions.scale import MAX_REPLICAS, CustomScaling, at
 from minik8s.apiserver.extensions.schema.reporting import format_number
 from minik8s.apiserver.extensions.version import Version
 from minik8s.apiserver.registry.strategy import Strategy
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 _KNOWN_FINALIZERS = (ORPHAN_FINALIZER, FOREGROUND_FINALIZER, "kubernetes")
 TERMINATING = "create not allowed while custom resource definition is terminating"

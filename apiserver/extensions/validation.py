@@ -9,14 +9,14 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import urlsplit
 
+from minik8s.api.validation.admission_rules import validate_client
+from minik8s.api.validation.duplicates import repeated
+from minik8s.api.validation.rules import unchanged
 from minik8s.apimachinery import errors, meta, names
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.validation.duplicates import repeated
-from minik8s.apimachinery.validation.rules import unchanged
 from minik8s.apiserver.extensions import schema as schemas
-from minik8s.apiserver.registry.kinds.admission_rules import validate_client
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 APPROVED = "api-approved.kubernetes.io"
 _SEE = "see https://github.com/kubernetes/enhancements/pull/1111"

@@ -14,7 +14,7 @@ from minik8s.apimachinery.schema import DecodeError, UndecodableKindError, decod
 from minik8s.apimachinery.schema.definitions import Schema
 from minik8s.apimachinery.versions import rank
 from minik8s.apiserver.extensions.schema import Structural
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 _METADATA = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 

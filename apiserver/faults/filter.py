@@ -14,8 +14,8 @@ from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.encoding.negotiation import negotiate
 from minik8s.apiserver.endpoint import Endpoint
-from minik8s.apiserver.faults._protobuf import sending_protobuf
 from minik8s.apiserver.faults.injector import WRITES, Choice, Fault, Injector, Script, Target
+from minik8s.apiserver.faults.protobuf import sending_protobuf
 from minik8s.apiserver.faults.watches import FaultyWatch, wait_for_any
 from minik8s.apiserver.handlers import sockets
 from minik8s.apiserver.handlers.queryoptions import GetOptions

@@ -10,7 +10,7 @@ import orjson
 from pydantic import BaseModel, ConfigDict, Field
 
 from minik8s.apiserver.request import Request
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 Fault = Literal["hold", "delay", "close", "expire", "stale", "conflict", "throttle", "timeout", "hang"]
 _RandomFault = Literal["delay", "close", "expire", "stale", "conflict", "throttle", "timeout"]

@@ -11,10 +11,10 @@ from starlette.types import ASGIApp
 
 from minik8s.apimachinery import errors
 from minik8s.apiserver.endpoint import Endpoint
-from minik8s.apiserver.faults import _streaming
+from minik8s.apiserver.faults import streaming
 from minik8s.apiserver.faults.injector import EVENT_FAULTS, Choice, Injector, Target
 from minik8s.apiserver.request import SEND_EVENTS, Request
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 
 class _EndOfWatch(Exception):
@@ -66,14 +66,14 @@ class FaultyWatch:
         """If the watch's initial list is to be stale, prepare that list, and leave only the changes after it to the
         handler.
         """
-        revision = _streaming.stale_revision(self._request, endpoint)
+        revision = streaming.stale_revision(self._request, endpoint)
         if revision is None:
             return
         target = self._target._replace(verb="list")
         if choice := self._injector.choose(target, ("stale",)):
-            self._stale_list = _streaming.list_at(self._request, endpoint, revision)
+            self._stale_list = streaming.list_at(self._request, endpoint, revision)
             self._stale_choice = choice
-            _streaming.resume_at(self._request, revision)
+            streaming.resume_at(self._request, revision)
             self._injector.record(target, choice, f"streamed as of resourceVersion {revision}")
 
     async def _intercept(self, message: MutableMapping[str, Any]) -> None:
@@ -92,7 +92,7 @@ class FaultyWatch:
             await self._send({"type": "http.response.body", "body": self._stale_list, "more_body": True})
             self._stale_list = b""
             await self._wait(self._stale_choice, self._stale_choice.seconds)
-        elif self._endpoint is not None and _streaming.begins_with_list(self._request):
+        elif self._endpoint is not None and streaming.begins_with_list(self._request):
             self._listed_revision = self._endpoint.cacher.revision
 
     async def _inject_for_event(self, event: dict[str, Any]) -> None:
@@ -103,7 +103,7 @@ class FaultyWatch:
         version = metadata.get("resourceVersion", "")
         if event["type"] == "BOOKMARK":
             target = self._target._replace(verb="list")
-            ends_list = _streaming.END_OF_LIST in (metadata.get("annotations") or {})
+            ends_list = streaming.END_OF_LIST in (metadata.get("annotations") or {})
             choice = self._injector.at_random(target, EVENT_FAULTS) if ends_list else None
             self._listed_revision = 0
         else:

@@ -23,7 +23,7 @@ from minik8s.apiserver.flowcontrol.queues import Flow, FullError, Limits, Priori
 from minik8s.apiserver.flowcontrol.schemas import FlowSchema, in_order
 from minik8s.apiserver.metrics import RequestTerminated
 from minik8s.apiserver.request import Receive, Request
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 #: How many listed objects cost one seat, as upstream.
 _OBJECTS_PER_SEAT = 100

@@ -15,7 +15,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.storage.store import ExtraKeys, KeyExists, RevisionConflict, is_too_large
 from minik8s.apiserver.timeslice import sliced
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 #: Computes the new object from the current one, which it must not change.
 Modify = Callable[[Object], Awaitable[Object]]

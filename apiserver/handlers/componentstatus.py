@@ -21,7 +21,7 @@ from minik8s.apiserver.registry import STRATEGIES
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import PROTOBUF, Response
 from minik8s.apiserver.storage.codec import Codec
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 _LEASES = {"scheduler": "kube-scheduler", "controller-manager": "kube-controller-manager"}
 _STORE = "etcd-0"

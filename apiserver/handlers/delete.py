@@ -26,9 +26,9 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response, wants_pretty
 from minik8s.apiserver.storage.store import RevisionConflict
 from minik8s.apiserver.timeslice import sliced
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.preemption import checkpointed
-from minik8s.componentbase.world import current_world
+from minik8s.util.formats import jsonvalue
+from minik8s.util.preemption import checkpointed
+from minik8s.util.world import current_world
 
 #: Kinds whose DELETE returns the deleted object; the others return a Status.
 _RETURNS_OBJECT = frozenset(

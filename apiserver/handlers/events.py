@@ -7,7 +7,7 @@ has at most a thousand: its expiry deletes them in one revision, during which th
 import asyncio
 
 from minik8s.apiserver.storage import Store
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 _SHARED_SECONDS = 60
 _SHARED_EVENTS = 1000

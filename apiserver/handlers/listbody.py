@@ -8,7 +8,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.encoding.pieces import Pieces, batches, whole
 from minik8s.apiserver.forms import AnyForm, PlainForm
 from minik8s.apiserver.timeslice import sliced
-from minik8s.componentbase.preemption import checkpointed
+from minik8s.util.preemption import checkpointed
 
 #: The objects that are decoded and encoded between two checkpoints take about this many bytes.
 _BATCH_BYTES = 64 * 1024

@@ -12,7 +12,7 @@ from minik8s.apiserver.forms import bookmark_metadata
 from minik8s.apiserver.protobuf.decode import message_name
 from minik8s.apiserver.protobuf.encode import encode_body, encode_event, encode_item, envelope, list_head
 from minik8s.apiserver.timeslice import sliced
-from minik8s.componentbase.preemption import checkpointed
+from minik8s.util.preemption import checkpointed
 
 log = logging.getLogger(__name__)
 

@@ -11,14 +11,14 @@ import time
 import orjson
 
 from minik8s.apimachinery.errors import StatusError, internal
-from minik8s.apiserver import _redaction
+from minik8s.apiserver import redaction
 from minik8s.apiserver.encoding.negotiation import PROTOBUF_TYPE, prefers_protobuf, prefers_yaml
 from minik8s.apiserver.encoding.pieces import PIECE_BYTES, whole
 from minik8s.apiserver.metrics import Labels, Metrics, RequestTerminated
 from minik8s.apiserver.request import AuditRecorder, Request
 from minik8s.apiserver.response import JSON, PROTOBUF, Response, Stream, error_response
 from minik8s.apiserver.timeslice import ClientGone, sliced
-from minik8s.componentbase.host import installation
+from minik8s.util.host import installation
 
 log = logging.getLogger(__name__)
 #: How long a request keeps its flow-control seats while a large response is being sent.
@@ -122,8 +122,8 @@ async def write_error(request: Request, error: Exception, metrics: Metrics) -> N
         error = internal(_cause(error))
     if isinstance(error, RequestTerminated):
         metrics.terminations[str(error.code), *_labels(request)] += 1
-    if request.info.plural in _redaction.CONFIDENTIAL:
-        error = _redaction.redacted(error)
+    if request.info.plural in redaction.CONFIDENTIAL:
+        error = redaction.redacted(error)
     try:
         await write_response(request, error_response(error, request), metrics)
     except ClientGone:

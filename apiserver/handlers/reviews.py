@@ -15,7 +15,7 @@ from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization import Action
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.encoding.negotiation import require_acceptable
-from minik8s.apiserver.handlers import _review_selectors, decode
+from minik8s.apiserver.handlers import decode, review_selectors
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 
@@ -103,7 +103,7 @@ def _attribute_errors(review: Object) -> list[FieldError]:
     spec = review.get("spec") or {}
     resource = spec.get("resourceAttributes")
     non_resource = spec.get("nonResourceAttributes")
-    field_errors = _review_selectors.validate(resource or {})
+    field_errors = review_selectors.validate(resource or {})
     if resource is not None and non_resource is not None:
         text = "cannot be specified in combination with resourceAttributes"
         return [errors.invalid_value("spec.nonResourceAttributes", non_resource, text), *field_errors]
@@ -154,7 +154,7 @@ async def _authorize(context: Context, review: Object, user: User) -> Object:
     else:
         action = Action(verb=non_resource.get("verb", ""), path=non_resource.get("path", ""))
     allowed, reason = await context.authorizer.authorize(user, action)
-    explanations = {"reason": reason, "evaluationError": _review_selectors.evaluation_error(resource or {})}
+    explanations = {"reason": reason, "evaluationError": review_selectors.evaluation_error(resource or {})}
     return {"allowed": allowed} | {field: text for field, text in explanations.items() if text}
 
 

@@ -10,9 +10,9 @@ from minik8s.apimachinery.errors import StatusError, bad_request
 from minik8s.apiserver.authentication.websocket import without_token
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Stream
-from minik8s.componentbase.net import relay
-from minik8s.componentbase.net.httpstream import HttpError, until_one_ends
-from minik8s.componentbase.net.websocket import BINARY, TEXT, WebSocket, WebSocketError, handshake
+from minik8s.net import relay
+from minik8s.net.httpstream import HttpError, until_one_ends
+from minik8s.net.websocket import BINARY, TEXT, WebSocket, WebSocketError, handshake
 
 #: The limit for client messages, in bytes; only a close frame is expected.
 _MAX_CLIENT_MESSAGE = 4096

@@ -18,7 +18,7 @@ from minik8s.apiserver.handlers.read import protobuf_form
 from minik8s.apiserver.handlers.selection import select
 from minik8s.apiserver.request import SEND_EVENTS, Request
 from minik8s.apiserver.response import JSON, PROTOBUF, Stream
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 #: A watch without ``timeoutSeconds`` lasts a random time between this and twice this (upstream's min-request-timeout).
 MIN_SECONDS = 1800.0

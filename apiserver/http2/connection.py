@@ -11,18 +11,18 @@ from uvicorn.protocols.utils import get_local_addr, get_remote_addr
 from uvicorn.server import ServerState
 
 from minik8s.apiserver.authentication.user import User
-from minik8s.apiserver.http2._fields import BadRequest, Malformed, RequestHead, check_trailers
 from minik8s.apiserver.http2.exchange import Exchange, ExchangeConnection
-from minik8s.componentbase import wait
-from minik8s.componentbase.auth import clientcerts
-from minik8s.componentbase.http2 import frames
-from minik8s.componentbase.http2.connection import Stream
-from minik8s.componentbase.http2.frames import ErrorCode, StreamFailed
-from minik8s.componentbase.http2.table import Field
-from minik8s.componentbase.net import relay
-from minik8s.componentbase.net.connection import MAX_HEAD_BYTES
-from minik8s.componentbase.tokenbucket import TokenBucket
-from minik8s.componentbase.world import current_world
+from minik8s.apiserver.http2.fields import BadRequest, Malformed, RequestHead, check_trailers
+from minik8s.componentbase.serving.connection import MAX_HEAD_BYTES
+from minik8s.net import relay
+from minik8s.net.http2 import frames
+from minik8s.net.http2.connection import Stream
+from minik8s.net.http2.frames import ErrorCode, StreamFailed
+from minik8s.net.http2.table import Field
+from minik8s.net.tls import clientcerts
+from minik8s.util import wait
+from minik8s.util.tokenbucket import TokenBucket
+from minik8s.util.world import current_world
 
 #: Upstream's values: streams per connection, and the unread body of one.
 DEFAULT_STREAMS = 100

@@ -14,13 +14,13 @@ from starlette.types import ASGIApp, Message
 
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.encoding.pieces import BYTES_PER_TURN, PIECE_BYTES, Pieces, whole
-from minik8s.apiserver.http2._fields import RequestHead, encode_response
+from minik8s.apiserver.http2.fields import RequestHead, encode_response
 from minik8s.apiserver.timeslice import next_turn
-from minik8s.componentbase.http2 import frames
-from minik8s.componentbase.http2.connection import Stream
-from minik8s.componentbase.http2.frames import ErrorCode, StreamFailed
-from minik8s.componentbase.http2.server import AcceptedConnection
-from minik8s.componentbase.http2.table import CONNECTION_HEADERS, Field, is_allowed
+from minik8s.net.http2 import frames
+from minik8s.net.http2.connection import Stream
+from minik8s.net.http2.frames import ErrorCode, StreamFailed
+from minik8s.net.http2.server import AcceptedConnection
+from minik8s.net.http2.table import CONNECTION_HEADERS, Field, is_allowed
 
 log = logging.getLogger(__name__)
 _WITHOUT_BODY = (204, 304)

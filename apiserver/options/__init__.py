@@ -4,8 +4,8 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from minik8s.apiserver.options._upstreamflags import UpstreamFlags
 from minik8s.apiserver.options.identity import IdentityOptions
+from minik8s.apiserver.options.upstreamflags import UpstreamFlags
 from minik8s.componentbase.flags import flag, parse, period, several
 from minik8s.componentbase.options import Logging, TlsOptions, outgoing_address
 

@@ -25,12 +25,12 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.ensure import ensure
-from minik8s.apiserver.poststarthooks import _noderoutes, flowcontrol
-from minik8s.apiserver.registry.kinds.service_families import family_of
-from minik8s.componentbase import wait
-from minik8s.componentbase.retrylog import RetryLog
-from minik8s.componentbase.world import current_world
+from minik8s.apiserver.poststarthooks import flowcontrol, noderoutes
+from minik8s.apiserver.registry.core.service_families import family_of
 from minik8s.etcd_raft.client import EtcdError
+from minik8s.util import wait
+from minik8s.util.retrylog import RetryLog
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
@@ -70,7 +70,7 @@ async def run(context: Context) -> None:
         _LeaseEndpointReconciler(context, authentication_info).maintain(),
         registration.run(context),
         flowcontrol.run(context),
-        _noderoutes.run(context),
+        noderoutes.run(context),
     )
 
 

@@ -15,8 +15,8 @@ from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.flowcontrol import defaults
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.ensure import ensure
-from minik8s.componentbase.retrylog import RetryLog
 from minik8s.etcd_raft.client import EtcdError
+from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
 #: The delay before the first write, roughly the rest of a cluster's start-up.

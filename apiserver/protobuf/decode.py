@@ -18,11 +18,11 @@ from typing import Any
 import orjson
 
 from minik8s.apimachinery.meta import Object, utc_text
-from minik8s.apimachinery.protowire import packed, varint
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apimachinery.schema.depth import MAX_DEPTH, MAX_OBJECTS, TOO_DEEP, TOO_MANY, too_deep, too_many
-from minik8s.apiserver.protobuf._wire import DOUBLE, EXTENSIONS, FIXED32, FIXED64, LENGTH_DELIMITED, SCHEMA, VARINT
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.apiserver.protobuf.wire import DOUBLE, EXTENSIONS, FIXED32, FIXED64, LENGTH_DELIMITED, SCHEMA, VARINT
+from minik8s.net.protowire import packed, varint
+from minik8s.util.preemption import checkpoint
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"

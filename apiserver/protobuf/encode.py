@@ -14,12 +14,12 @@ import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.encoding.gojson import escape_like_go
-from minik8s.apiserver.protobuf._memo import Memo
-from minik8s.apiserver.protobuf._wire import DOUBLE, EXTENSIONS, FIXED64, LENGTH_DELIMITED, SCHEMA, VARINT
 from minik8s.apiserver.protobuf.decode import EPOCH, MACHINERY, MAGIC, WRAPPERS, fields_of, message_name
+from minik8s.apiserver.protobuf.memo import Memo
+from minik8s.apiserver.protobuf.wire import DOUBLE, EXTENSIONS, FIXED64, LENGTH_DELIMITED, SCHEMA, VARINT
 from minik8s.componentbase.flags import duration
-from minik8s.componentbase.preemption import checkpoint, checkpointed
-from minik8s.etcd_raft.varint import encode_varint
+from minik8s.net.varint import encode_varint
+from minik8s.util.preemption import checkpoint, checkpointed
 
 #: Encodes a value, without its field's tag and length.
 Write = Callable[[Any], bytes]

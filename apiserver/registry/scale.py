@@ -2,12 +2,12 @@
 
 from collections.abc import Mapping
 
+from minik8s.api.validation.objectmeta import NON_NEGATIVE
 from minik8s.apimachinery.apply.fieldset import Path
 from minik8s.apimachinery.apply.scale import REPLICAS
 from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector, from_set
-from minik8s.apimachinery.validation.objectmeta import NON_NEGATIVE
 
 _METADATA = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
 

@@ -13,6 +13,8 @@ nothing. A create runs ``default``, admission and ``before_create``; an update r
 from collections.abc import Sequence
 from typing import Any
 
+from minik8s.api.validation import address_rules, objectmeta
+from minik8s.api.validation.rules import Table
 from minik8s.apimachinery import duration, errors, meta, names
 from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.errors import FieldError, StatusError
@@ -21,10 +23,8 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import schema_for, schema_of_kind
 from minik8s.apimachinery.schema.decoding import empty
 from minik8s.apimachinery.table import Column, at
-from minik8s.apimachinery.validation import address_rules, objectmeta
-from minik8s.apimachinery.validation.rules import Table
 from minik8s.apiserver.registry.scale import Scaling
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 
 def age(obj: Object, now: float) -> str:

@@ -9,7 +9,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import JSON, Response, page_not_found
 from minik8s.apiserver.routes.base import DocumentEndpoint, PlainRoute
-from minik8s.componentbase.auth.tokenkeys import Claims, Keys
+from minik8s.componentbase.tokenkeys import Claims, Keys
 
 DISCOVERY = "/.well-known/openid-configuration"
 KEYS = "/openid/v1/jwks"

@@ -13,7 +13,7 @@ from minik8s.apiserver.encoding.pieces import PIECE_BYTES
 from minik8s.apiserver.response import page_not_found
 from minik8s.apiserver.routes.base import FilteredRoute, ResponseAdapter, json_document
 from minik8s.apiserver.timeslice import sliced
-from minik8s.componentbase.preemption import checkpointed
+from minik8s.util.preemption import checkpointed
 
 if TYPE_CHECKING:
     from minik8s.apiserver.openapi.rendered import DocumentCache

@@ -12,7 +12,7 @@ from minik8s.apimachinery.release import BUILD, MINOR
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.routes.base import FilteredRoute, json_document
 from minik8s.apiserver.timeslice import sliced
-from minik8s.componentbase.preemption import checkpointed
+from minik8s.util.preemption import checkpointed
 
 
 def router(context: Context) -> APIRouter:

@@ -3,7 +3,7 @@
 import ipaddress
 
 from minik8s.apiserver.options import Options
-from minik8s.componentbase.auth.selfsigned import write
+from minik8s.net.tls.selfsigned import write
 
 _NAMES = ("localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc")
 

@@ -23,13 +23,14 @@ from uvicorn.server import ServerState
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.encoding.pieces import BYTES_PER_TURN, Pieces
 from minik8s.apiserver.http2.connection import Http2Connection, Http2Settings
-from minik8s.apiserver.serving._acceptor import Acceptor
+from minik8s.apiserver.serving.acceptor import Acceptor
 from minik8s.apiserver.timeslice import next_turn
-from minik8s.componentbase import wait
-from minik8s.componentbase.auth import clientcerts
-from minik8s.componentbase.net import connection, relay
 from minik8s.componentbase.options import TlsOptions
-from minik8s.componentbase.world import current_world
+from minik8s.componentbase.serving import connection
+from minik8s.net import relay
+from minik8s.net.tls import clientcerts
+from minik8s.util import wait
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 _KEEP_ALIVE_SECONDS = 180

@@ -21,7 +21,7 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import decode, schema_of_kind
 from minik8s.apimachinery.schema.definitions import Schema
 from minik8s.apiserver.encoding.gojson import KINDS_WITH_RAW_FIELDS, escape_like_go
-from minik8s.componentbase.preemption import uninterrupted
+from minik8s.util.preemption import uninterrupted
 
 _METADATA = b'"metadata":{'
 _PROTOBUF = b"k8s\0"

@@ -17,7 +17,6 @@ import orjson
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.metrics import RequestTerminated
 from minik8s.apiserver.timeslice import forbid_interruption, run_to_completion
-from minik8s.componentbase.formats import jsonvalue
 from minik8s.etcd_raft.client import (
     Compacted,
     Compare,
@@ -35,6 +34,7 @@ from minik8s.etcd_raft.client import (
     op_txn,
     prefix_end,
 )
+from minik8s.util.formats import jsonvalue
 
 #: etcd's error for a value above its size limit.
 REQUEST_TOO_LARGE = "etcdserver: request is too large"

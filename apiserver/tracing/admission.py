@@ -7,9 +7,9 @@ from typing import Any
 
 from minik8s.apiserver.admission.chain import Attributes, Step
 from minik8s.apiserver.endpoint import copy_of
-from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.tracing.spans import Span
+from minik8s.util.formats import jsonvalue
 
 
 @contextmanager

@@ -12,13 +12,13 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 from starlette.types import ASGIApp
 
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apiserver import _redaction
+from minik8s.apiserver import redaction
 from minik8s.apiserver.authentication.user import ANONYMOUS
 from minik8s.apiserver.handlers.subresources import SUBRESOURCES
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
-from minik8s.componentbase.tokenbucket import TokenBucket
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.tracing.spans import MAX_TEXT, TRACE_SECONDS, Recorder, Span, new_trace_id
+from minik8s.util.tokenbucket import TokenBucket
 
 #: How many writes by people start a trace each second, and how many in a burst.
 WRITES_PER_SECOND = 5
@@ -119,7 +119,7 @@ class TracingFilter:
             self._recorder, f"{request.method} {_route(request)}", "", _handler(request),
             trace_id=trace_id, parent_id=parent_id, state=_with_deadline(state), kind="server",
         )  # fmt: skip
-        span.confidential = request.info.plural in _redaction.CONFIDENTIAL
+        span.confidential = request.info.plural in redaction.CONFIDENTIAL
         span.start -= int((time.perf_counter() - request.start_time) * 1e6)
         request.scope[_SPAN] = span
         status = 0
@@ -159,7 +159,7 @@ class FiltersPassed:
 def _message(error: Exception, *, confidential: bool) -> str:
     if not confidential:
         return str(error)
-    return _redaction.summary(error) if isinstance(error, StatusError) else type(error).__name__
+    return redaction.summary(error) if isinstance(error, StatusError) else type(error).__name__
 
 
 def _route(request: Request) -> str:

@@ -27,10 +27,10 @@ from minik8s.apiserver.tracing.buffer import TraceBuffer
 from minik8s.apiserver.tracing.documents import Settings
 from minik8s.apiserver.tracing.filters import Sampler
 from minik8s.apiserver.tracing.propagation import CONTEXT_KEY, Propagation
-from minik8s.componentbase import wait
 from minik8s.componentbase.tracing import otlp, tracehooks
 from minik8s.componentbase.tracing.spans import Document
 from minik8s.etcd_raft.client import EtcdError
+from minik8s.util import wait
 
 log = logging.getLogger(__name__)
 

@@ -17,7 +17,7 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response, not_allowed, not_found_response
 from minik8s.apiserver.timeslice import sliced
 from minik8s.apiserver.usage import metrics
-from minik8s.componentbase.preemption import checkpointed
+from minik8s.util.preemption import checkpointed
 
 if TYPE_CHECKING:
     from minik8s.apiserver.usage.collector import Collector, Pair

@@ -12,9 +12,9 @@ from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.usage import scrape
 from minik8s.apiserver.usage.scrape import Scrape
 from minik8s.apiserver.webhooks.client import read
-from minik8s.componentbase.net.httpstream import HttpError
-from minik8s.componentbase.ratesampler import RateSampler
-from minik8s.componentbase.world import current_world
+from minik8s.net.httpstream import HttpError
+from minik8s.util.ratesampler import RateSampler
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 #: The scrape timeout; a slower node is left out of the result.

@@ -6,8 +6,8 @@ from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object, format_time
 from minik8s.apimachinery.quantity import BINARY_SI, Quantity
 from minik8s.apiserver.usage.scrape import Sample, Scrape
-from minik8s.componentbase.formats.duration import format_seconds
-from minik8s.componentbase.world import current_world
+from minik8s.util.formats.duration import format_seconds
+from minik8s.util.world import current_world
 
 API_VERSION = "metrics.k8s.io/v1beta1"
 #: The shortest window, in seconds, that gives a meaningful CPU rate.

@@ -24,11 +24,11 @@ from minik8s.apimachinery.schema import DecodeError, parse_json
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.webhooks.generic import clean_path
 from minik8s.apiserver.webhooks.services import resolve
-from minik8s.componentbase.auth import servercerts, truststore
-from minik8s.componentbase.net import httpstream
-from minik8s.componentbase.net.httpstream import Connection, HttpError, Location, StreamedResponse
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.componentbase.x509.verify import Pool
+from minik8s.net import httpstream
+from minik8s.net.httpstream import Connection, HttpError, Location, StreamedResponse
+from minik8s.net.tls import servercerts, truststore
+from minik8s.net.x509.verify import Pool
 
 #: The largest response, in bytes: enough for a base64 patch that replaces the largest allowed object.
 MAX_RESPONSE_BYTES = 5 * 1024 * 1024

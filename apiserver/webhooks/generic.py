@@ -15,10 +15,10 @@ import orjson
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.auth import servercerts, truststore
-from minik8s.componentbase.auth.kubeconfig import Config, ConfigError
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.x509.verify import Pool
+from minik8s.kubeclient.config.kubeconfig import Config, ConfigError
+from minik8s.net.tls import servercerts, truststore
+from minik8s.net.x509.verify import Pool
+from minik8s.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 #: The largest response accepted, in bytes.

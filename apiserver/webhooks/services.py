@@ -7,7 +7,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.context import Context
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 
 def resolve(context: Context, namespace: str, name: str, port: int) -> tuple[str, int]:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd import pruning
-from minik8s.cli.cmd._serverside import apply_server_side
+from minik8s.cli.cmd.serverside import apply_server_side
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_until_gone
@@ -17,8 +17,8 @@ from minik8s.cli.resource.last_applied import LAST_APPLIED, go_json, with_last_a
 from minik8s.cli.resource.recorder import recorded
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session
-from minik8s.componentbase.formats import jsontext, jsonvalue
 from minik8s.kubeclient.rest import ApiError
+from minik8s.util.formats import jsontext, jsonvalue
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ApplyOptions

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
-from minik8s.cli._creation import create_generated
 from minik8s.cli.generators import new_object
 from minik8s.cli.resource import builder, manifests, writer
+from minik8s.cli.resource.creation import create_generated
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session, require
 from minik8s.kubeclient.rest import ApiError

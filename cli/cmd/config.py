@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session, kubeconfig_path, pretty_json
-from minik8s.componentbase.auth import kubeconfigfile
-from minik8s.componentbase.formats import reader
-from minik8s.componentbase.host import userfile
+from minik8s.kubeclient.config import kubeconfigfile
+from minik8s.util.formats import reader
+from minik8s.util.host import userfile
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import (

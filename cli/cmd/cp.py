@@ -18,7 +18,7 @@ from minik8s.cli.resource import pods
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams
-from minik8s.kubeclient.wire import ConnectionBroken
+from minik8s.kubeclient.transport.wire import ConnectionBroken
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import CpOptions

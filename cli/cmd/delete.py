@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from minik8s.cli.cmd._deleting import delete_all
+from minik8s.cli.cmd.deleting import delete_all
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_until_gone
 from minik8s.cli.util.errors import CliError, Failures, print_error

@@ -19,9 +19,9 @@ from minik8s.cli.resource.last_applied import without_last_applied
 from minik8s.cli.util.environment import environment_with_context
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, format_error
-from minik8s.componentbase.host import programs
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util.host import programs
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import DiffOptions

@@ -13,8 +13,8 @@ from minik8s.cli.resource import builder, watching, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session, concurrent, with_timeout
-from minik8s.componentbase import wait
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ApiError
+from minik8s.util import wait
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import CordonOptions, DrainOptions, UncordonOptions

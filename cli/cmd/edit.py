@@ -17,8 +17,8 @@ from minik8s.cli.util.editor import launch_editor, save_temporary
 from minik8s.cli.util.environment import environment_with_context
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, pretty_json
-from minik8s.componentbase.formats import jsonvalue
 from minik8s.kubeclient.rest import ApiError
+from minik8s.util.formats import jsonvalue
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import EditOptions

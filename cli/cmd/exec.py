@@ -19,7 +19,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.cmd._detach import DetachKeys
+from minik8s.cli.cmd.detach import DetachKeys
 from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.resource import manifests, pods
 from minik8s.cli.util.errors import CliError, UsageError, print_error

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli._creation import create_generated
 from minik8s.cli.generators import int_or_string, labels_of, new_object
 from minik8s.cli.generators.overrides import apply_overrides
 from minik8s.cli.resource import builder, manifests, writer
+from minik8s.cli.resource.creation import create_generated
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError

@@ -10,7 +10,7 @@ from minik8s.cli.printers import printing
 from minik8s.cli.util import kuberc
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, require
-from minik8s.componentbase.host import userfile
+from minik8s.util.host import userfile
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import KubercSetOptions, KubercViewOptions

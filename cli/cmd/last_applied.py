@@ -14,8 +14,8 @@ from minik8s.cli.resource.last_applied import LAST_APPLIED, go_json
 from minik8s.cli.resource.recorder import recorded
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session
-from minik8s.componentbase.formats import jsontext
 from minik8s.kubeclient.rest import MERGE_PATCH
+from minik8s.util.formats import jsontext
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import (

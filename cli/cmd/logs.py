@@ -8,7 +8,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli._localcluster import componentlogs
+from minik8s.cli.localcluster import componentlogs
 from minik8s.cli.resource import pods
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent

@@ -9,8 +9,8 @@ from minik8s.cli.resource import builder, manifests, patching, recorder, writer
 from minik8s.cli.resource.manifests import format_yaml_error
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
-from minik8s.componentbase.formats import jsonvalue, reader
 from minik8s.kubeclient.rest import JSON_PATCH, ApiError
+from minik8s.util.formats import jsonvalue, reader
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import PatchOptions

@@ -17,10 +17,10 @@ from minik8s.cli.resource.builder import parse_names
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.cluster.state import selection
-from minik8s.componentbase.net.relay import chunks, close, reset_after_flush, reset_on_close, send, uploading
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.net.relay import chunks, close, reset_after_flush, reset_on_close, send, uploading
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import PortForwardOptions

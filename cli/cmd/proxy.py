@@ -13,11 +13,11 @@ from urllib.parse import unquote, urlsplit
 
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, concurrent
-from minik8s.componentbase.auth.kubeconfig import ConfigError
-from minik8s.componentbase.net import httpstream, keepalive, relay
-from minik8s.componentbase.net.httprequest import encode_head, encode_response_head
-from minik8s.kubeclient.http import route
-from minik8s.kubeclient.wire import CONNECT_TIMEOUT, TransportError
+from minik8s.kubeclient.config.kubeconfig import ConfigError
+from minik8s.kubeclient.transport.http import route
+from minik8s.kubeclient.transport.wire import CONNECT_TIMEOUT, TransportError
+from minik8s.net import httpstream, keepalive, relay
+from minik8s.net.httprequest import encode_head, encode_response_head
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ProxyOptions

@@ -6,13 +6,13 @@ import re
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli._creation import create, report
-from minik8s.cli.cmd._deleting import delete_all
-from minik8s.cli.cmd._detach import DetachKeys
+from minik8s.cli.cmd.deleting import delete_all
+from minik8s.cli.cmd.detach import DetachKeys
 from minik8s.cli.flags import key_values
 from minik8s.cli.generators import labels_of, new_object
 from minik8s.cli.generators.overrides import apply_overrides
 from minik8s.cli.resource import builder, watching, writer
+from minik8s.cli.resource.creation import create, report
 from minik8s.cli.resource.deletion import wait_until_gone
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session, require, with_timeout

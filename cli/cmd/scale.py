@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 from minik8s.cli.resource import builder, manifests, recorder, watching, writer
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session, require, with_timeout
-from minik8s.componentbase import wait
 from minik8s.kubeclient.rest import MERGE_PATCH, ApiError
+from minik8s.util import wait
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ScaleOptions

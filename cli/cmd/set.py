@@ -23,9 +23,9 @@ from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.recorder import recorded
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
-from minik8s.componentbase.formats import reader
-from minik8s.componentbase.formats.reader.source import check_line_ends
 from minik8s.kubeclient.rest import ApiError
+from minik8s.util.formats import reader
+from minik8s.util.formats.reader.source import check_line_ends
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import (

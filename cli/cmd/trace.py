@@ -25,12 +25,12 @@ from minik8s.cli.resource.readiness import has_failed, is_ready
 from minik8s.cli.table import deploy
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session, pretty_json
-from minik8s.componentbase import optional, wait
-from minik8s.componentbase.formats.printable import printable
 from minik8s.componentbase.tracing import otlp
 from minik8s.componentbase.tracing.spans import Document, Span, new_trace_id
 from minik8s.kubeclient.rest import ApiError
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util import optional, wait
+from minik8s.util.formats.printable import printable
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import (

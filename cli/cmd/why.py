@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, TypeVar
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
-from minik8s.cli._localcluster import componentstates
-from minik8s.cli.cmd import _advice
+from minik8s.cli.cmd import advice
+from minik8s.cli.localcluster import componentstates
 from minik8s.cli.resource import builder, manifests
 from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session, concurrent, pretty_json
@@ -68,13 +68,13 @@ async def why(session: Session, options: WhyOptions) -> int:
 
 async def _advised(result: _ResultT, session: Session) -> _ResultT:
     """Complete a result's advice with what only this machine knows."""
-    result = _advice.aimed(result, session)
+    result = advice.aimed(result, session)
     about_disks = [each for each in result.findings if each.reason in ("DiskPressure", "DiskFull") and not each.cluster]
     if not about_disks:
         return result
-    from minik8s.cli.cmd import _diskadvice
+    from minik8s.cli.cmd import diskadvice
 
-    return await _diskadvice.with_usage(result, about_disks, session)
+    return await diskadvice.with_usage(result, about_disks, session)
 
 
 def _exit_code(options: WhyOptions, results: Sequence[Diagnosis | Survey]) -> int:

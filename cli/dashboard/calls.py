@@ -18,19 +18,19 @@ from typing import Any, NamedTuple, cast
 import orjson
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from minik8s.cli._localcluster import componentstates
-from minik8s.cli.dashboard import _creating, _describing, _draining, _forwarding, _rollback, _secrets, _steps, editing
+from minik8s.cli.dashboard import creating, describing, draining, editing, forwarding, rollback, secrets, steps
 from minik8s.cli.dashboard.processes import LocalProcesses
+from minik8s.cli.localcluster import componentstates
 from minik8s.cli.printers import tracerows
 from minik8s.cli.printers.milestones import pod_histories
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
-from minik8s.componentbase.auth.kubeconfig import ConfigError
 from minik8s.diagnosis import diagnose, survey
 from minik8s.diagnosis.topology import read_topology
 from minik8s.kubeclient import streams
+from minik8s.kubeclient.config.kubeconfig import ConfigError
 from minik8s.kubeclient.rest import ApiError
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
 
 log = logging.getLogger("dashboard")
 _EXEC_PROTOCOLS = ["v5.channel.k8s.io", "v4.channel.k8s.io"]
@@ -59,16 +59,16 @@ class Calls:
             "review": partial(editing.review, self._client),
             "apply": partial(editing.apply, self._client),
             "changed": partial(editing.changed_since, self._client),
-            "create": partial(_creating.create, session),
-            "describe": partial(_describing.describe, session),
-            "reveal": partial(_secrets.reveal, self._client),
-            "history": partial(_rollback.history, session),
-            "rollback": partial(_rollback.roll_back, session),
+            "create": partial(creating.create, session),
+            "describe": partial(describing.describe, session),
+            "reveal": partial(secrets.reveal, self._client),
+            "history": partial(rollback.history, session),
+            "rollback": partial(rollback.roll_back, session),
             "survey": self._survey,
             "topology": self._topology,
             "why": self._diagnose,
             "trace": self._trace,
-            "source": _steps.locate,
+            "source": steps.locate,
         }
 
     async def serve(self, socket: WebSocket) -> None:
@@ -110,8 +110,8 @@ class Calls:
         streaming: dict[str, Callable[..., AsyncGenerator[bytes, None]]] = {
             "stream": self._stream,
             "exec": partial(self._exec, shell_input),
-            "drain": partial(_draining.drain, self._session),
-            "forward": partial(_forwarding.forward, self._session),
+            "drain": partial(draining.drain, self._session),
+            "forward": partial(forwarding.forward, self._session),
         }
         try:
             if call in streaming:
@@ -162,7 +162,7 @@ class Calls:
         rows = tracerows.rows(trace["spans"], everything=everything)
         return {
             "rows": [_describe_row(row) for row in rows],
-            "sources": [source for source in {row.span["source"] for row in rows} if _steps.source_file(source)],
+            "sources": [source for source in {row.span["source"] for row in rows} if steps.source_file(source)],
             "pods": [
                 {**history._asdict(), "milestones": [milestone._asdict() for milestone in history.milestones]}
                 for history in pod_histories(trace["spans"])
@@ -173,11 +173,11 @@ class Calls:
 
     async def _request(self, method: str, path: str, **options: Any) -> bytes:
         content = (await self._client.request(method, path, **options)).content
-        return _secrets.conceal_response(content) if _secrets.holds_secrets(path) else content
+        return secrets.conceal_response(content) if secrets.holds_secrets(path) else content
 
     def _stream(self, path: str, **options: Any) -> AsyncGenerator[bytes, None]:
         chunks = cast(AsyncGenerator[bytes, None], self._client.stream(path, **options))
-        return _secrets.conceal_watch(chunks) if _secrets.holds_secrets(path) else chunks
+        return secrets.conceal_watch(chunks) if secrets.holds_secrets(path) else chunks
 
     async def _exec(self, shell_input: _Input, path: str, params: dict[str, Any]) -> AsyncGenerator[bytes, None]:
         """Run a command in a container and yield its output, each piece preceded by its channel number."""
@@ -202,8 +202,8 @@ def _describe_row(row: tracerows.Row) -> dict[str, Any]:
         "depth": row.depth,
         "text": row.text,
         "problem": row.problem,
-        "explanation": _steps.explain(row.span),
-        "scores": _steps.scores(row.span),
+        "explanation": steps.explain(row.span),
+        "scores": steps.scores(row.span),
     }
 
 

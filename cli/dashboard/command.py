@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING
 import uvicorn
 
 from minik8s.cli.dashboard import libraries
-from minik8s.cli.dashboard._forwarding import PUBLISHED_PORT
+from minik8s.cli.dashboard.forwarding import PUBLISHED_PORT
 from minik8s.cli.dashboard.gateway import Gateway
 from minik8s.cli.dashboard.guard import Guard
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
-from minik8s.componentbase.net import socketerror
 from minik8s.kubeclient.rest import ApiError
+from minik8s.net import socketerror
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import DashboardOptions

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.dashboard import _conflicts, _secrets
+from minik8s.cli.dashboard import conflicts, secrets
 from minik8s.cli.printers.printing import dump_yaml, without_managed_fields
 from minik8s.cli.resource import manifests, patching
 from minik8s.cli.util.errors import CliError
@@ -29,7 +29,7 @@ async def read(client: Client, path: str) -> str:
 
 async def changed_since(client: Client, path: str, opened: str) -> list[str]:
     """Return the fields that have been changed in the cluster since the object was read as ``opened``."""
-    return _conflicts.changed_fields(_parse(opened), _for_display(path, await client.json("GET", path)))
+    return conflicts.changed_fields(_parse(opened), _for_display(path, await client.json("GET", path)))
 
 
 async def review(client: Client, path: str, opened: str, edited: str) -> dict[str, Any]:
@@ -50,9 +50,9 @@ async def apply(
     """
     original = _parse(opened)
     patch, content_type = _patch(original, _parse(edited))
-    is_secret = _secrets.holds_secrets(path)
+    is_secret = secrets.holds_secrets(path)
     if is_secret:
-        _secrets.refuse_placeholders(patch)
+        secrets.refuse_placeholders(patch)
 
     async def send(live: Object, dry_run: str) -> Object:
         metadata = {**(patch.get("metadata") or {}), "resourceVersion": live["metadata"]["resourceVersion"]}
@@ -76,13 +76,13 @@ async def apply(
             if error.conflict:
                 continue
             if is_secret:
-                raise ApiError(error.code, {"message": _secrets.conceal_message(error.message, live)}) from None
+                raise ApiError(error.code, {"message": secrets.conceal_message(error.message, live)}) from None
             raise
     raise CliError("the object keeps changing; try again")
 
 
 def _for_display(path: str, obj: Object, earlier: Object | None = None) -> Object:
-    return without_managed_fields(_secrets.conceal(obj, earlier) if _secrets.holds_secrets(path) else obj)
+    return without_managed_fields(secrets.conceal(obj, earlier) if secrets.holds_secrets(path) else obj)
 
 
 def _describe_conflicts(opened: Object, live: Object, result: Object) -> list[str]:
@@ -91,7 +91,7 @@ def _describe_conflicts(opened: Object, live: Object, result: Object) -> list[st
 
     sentences = [
         f"{c.field} was {show(c.opened)}, is now {show(c.live)}, and would become {show(c.edited)}"
-        for c in _conflicts.conflicts(opened, live, result)
+        for c in conflicts.conflicts(opened, live, result)
     ]
     if live["metadata"].get("uid") != opened["metadata"].get("uid"):
         sentences.insert(0, "The object was deleted and created again, and your edit would change the new one")

@@ -17,7 +17,7 @@ from minik8s.cli.dashboard.calls import Calls
 from minik8s.cli.dashboard.guard import Guard
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
 
 _PAGE_FILE = re.compile(r"(?:[a-z]+/)?[a-z]+\.(?:js|css|svg)")
 _HEADERS = {

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from minik8s.cli.util.errors import CliError
-from minik8s.componentbase import optional
+from minik8s.util import optional
 
 #: The name below ``lib/`` in the page -> the file or directory in the package.
 _LIBRARIES = {

@@ -7,7 +7,7 @@ user whom RBAC allows to see the store's members, and they are still shown while
 import asyncio
 from typing import Any
 
-from minik8s.cli._localcluster.lookup import home_of
+from minik8s.cli.localcluster.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 from minik8s.cluster import ClusterError
@@ -20,7 +20,7 @@ from minik8s.cluster.providers.registry import provider_of_remains
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Rootless
 from minik8s.kubeclient.rest import ApiError
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
 
 _REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 _RIGHT = {"verb": "get", "path": "/debug/etcd/members"}

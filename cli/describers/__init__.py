@@ -15,7 +15,7 @@ DESCRIBERS = {
     ("", "Endpoints"): "services:describe_endpoints",
     ("", "Namespace"): "core:describe_namespace",
     ("", "Node"): "nodes:describe_node",
-    ("", "PersistentVolumeClaim"): "_storage:describe_claim",
+    ("", "PersistentVolumeClaim"): "storage:describe_claim",
     ("", "Pod"): "pods:describe_pod",
     ("", "ReplicationController"): "workloads:describe_replica_set",
     ("", "Secret"): "core:describe_secret",
@@ -25,12 +25,12 @@ DESCRIBERS = {
     ("apps", "Deployment"): "workloads:describe_deployment",
     ("apps", "ReplicaSet"): "workloads:describe_replica_set",
     ("apps", "StatefulSet"): "workloads:describe_stateful_set",
-    ("batch", "CronJob"): "_batch:describe_cron_job",
-    ("batch", "Job"): "_batch:describe_job",
-    ("rbac.authorization.k8s.io", "ClusterRole"): "_rbac:describe_role",
-    ("rbac.authorization.k8s.io", "Role"): "_rbac:describe_role",
+    ("batch", "CronJob"): "batch:describe_cron_job",
+    ("batch", "Job"): "batch:describe_job",
+    ("rbac.authorization.k8s.io", "ClusterRole"): "rbac:describe_role",
+    ("rbac.authorization.k8s.io", "Role"): "rbac:describe_role",
     ("networking.k8s.io", "Ingress"): "ingresses:describe_ingress",
-    ("networking.k8s.io", "NetworkPolicy"): "_networkpolicy:describe_network_policy",
+    ("networking.k8s.io", "NetworkPolicy"): "networkpolicy:describe_network_policy",
 }
 
 

@@ -1,7 +1,7 @@
 """The describer for Nodes."""
 
+from minik8s.api.podresources import pod_limits, pod_requests
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.podresources import pod_limits, pod_requests
 from minik8s.apimachinery.quantity import parse
 from minik8s.cli.describers.formatting import truth
 from minik8s.cli.describers.writer import PrefixWriter, age, long_time

@@ -3,5 +3,5 @@
 
 - :mod:`.assets`: the command, which writes the directory for ``KUBEBUILDER_ASSETS``
 - :mod:`.controlplane`: a ``kube-apiserver`` that also starts the controllers, and optionally a node
-- :mod:`._faults`: runs either ``kube-apiserver`` with random faults, and reports them
+- :mod:`.faults`: runs either ``kube-apiserver`` with random faults, and reports them
 """

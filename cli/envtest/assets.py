@@ -16,7 +16,7 @@ from minik8s.cli.local import faultflags
 from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import disk, home
-from minik8s.componentbase.host import statefile, system
+from minik8s.util.host import statefile, system
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import EnvtestOptions
@@ -45,7 +45,7 @@ def main(argv: list[str]) -> int:
         directory = (options.bin_dir or home.root() / ".envtest" / name).absolute()
         log = directory / "faults.log"
         flags = shlex.join(faultflags.without_seed(argv))
-        launcher = [*_PYTHON, "minik8s.cli.envtest._faults", settings, flags, str(log)] if settings else []
+        launcher = [*_PYTHON, "minik8s.cli.envtest.faults", settings, flags, str(log)] if settings else []
         write(directory, mode, launcher)
     except (ClusterError, OSError) as error:
         print(f"error: {disk.explain(error)}", file=sys.stderr)

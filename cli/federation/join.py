@@ -13,13 +13,12 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.federation import _access, _adopt, _bindings, _install, local
+from minik8s.cli.federation import access, adopt, bindings, install, local
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, concurrent, one_name
 from minik8s.cli.util.terminal import escaped
 from minik8s.cluster.state.home import Home, clusters
-from minik8s.componentbase import wait
-from minik8s.componentbase.auth.kubeconfig import Config, NoKubeconfig
+from minik8s.kubeclient.config.kubeconfig import Config, NoKubeconfig
 from minik8s.kubeclient.federation import (
     API_VERSION,
     FINALIZER,
@@ -31,7 +30,8 @@ from minik8s.kubeclient.federation import (
     members,
 )
 from minik8s.kubeclient.rest import ApiError, Client
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util import wait
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import FederationJoinOptions, FederationUnjoinOptions
@@ -56,16 +56,16 @@ async def _join(session: Session, options: FederationJoinOptions) -> int:
         current_members = await members(hub)
         _check_identity(name, member_id, hub_id, current_members)
         with _MemberErrors(name, config):
-            others = await _adopt.other_hubs(member, hub_id)
+            others = await adopt.other_hubs(member, hub_id)
             former = await _former_hub(member, options.adopt, hub_id, others)
 
-        await _install.install(hub, _deadline(options.timeout))
+        await install.install(hub, _deadline(options.timeout))
         try:
             with _MemberErrors(name, config):
-                await _access.grant(member, hub_id)
-                token = await _access.token(member, hub_id)
+                await access.grant(member, hub_id)
+                token = await access.token(member, hub_id)
                 if former:
-                    count = await _adopt.adopt(member, former, hub_id)
+                    count = await adopt.adopt(member, former, hub_id)
                     print(f"adopted {count} copies of the hub {former} in {name}, and removed its account", flush=True)
             await _register(hub, name, member_id, config, token)
         except BaseException:  # Ctrl-C too
@@ -73,8 +73,8 @@ async def _join(session: Session, options: FederationJoinOptions) -> int:
                 await _roll_back(hub, member, name, hub_id)
             raise
 
-    home = _install.local_home(session.config)
-    if home and _install.start_addon(home):
+    home = install.local_home(session.config)
+    if home and install.start_addon(home):
         print(f"cluster {home.name} is now a hub: started its federation add-on", flush=True)
     if home:
         await local.remember_members(home, hub)
@@ -102,7 +102,7 @@ async def _former_hub(member: Client, hub_argument: str, hub_id: str, others: li
         raise CliError(f"--adopt takes the ID of a hub, of which 8 digits are enough, not {hub_argument!r} ({known})")
     if hub_id.startswith(former):
         raise CliError(f"{former} is this hub ({known})")
-    if former not in others and not await _adopt.copies_of(member, former):
+    if former not in others and not await adopt.copies_of(member, former):
         raise CliError(f"the member has neither an account nor a copy of the hub {former} ({known})")
     return former
 
@@ -177,15 +177,15 @@ async def _register(hub: Client, name: str, member_id: str, config: Config, toke
     """Store a member's Secret and Cluster. The Secret comes first, so that the first probe finds it."""
     values = {"token": token, "caBundle": config.ca, "proxyURL": config.proxy_url.encode()}
     data = {key: base64.b64encode(value).decode() for key, value in values.items() if value}
-    secret = _install.named("v1", "Secret", name, NAMESPACE, data=data)
-    await _install.apply(hub, "secrets", secret)
+    secret = install.named("v1", "Secret", name, NAMESPACE, data=data)
+    await install.apply(hub, "secrets", secret)
     spec: Object = {"id": member_id, "apiEndpoint": config.server, "secretRef": {"name": name}}
     optional = {"tlsServerName": config.tls_server_name, "insecureSkipTLSVerification": config.insecure_skip_tls_verify}
-    cluster = _install.named(API_VERSION, "Cluster", name, spec=spec | {k: v for k, v in optional.items() if v})
+    cluster = install.named(API_VERSION, "Cluster", name, spec=spec | {k: v for k, v in optional.items() if v})
     cluster["metadata"]["finalizers"] = [FINALIZER]
-    uid = meta.uid(await _install.apply(hub, "clusters", cluster))
+    uid = meta.uid(await install.apply(hub, "clusters", cluster))
     secret["metadata"]["ownerReferences"] = [{"apiVersion": API_VERSION, "kind": "Cluster", "name": name, "uid": uid}]
-    await _install.apply(hub, "secrets", secret)
+    await install.apply(hub, "secrets", secret)
 
 
 async def _roll_back(hub: Client, member: Client, name: str, hub_id: str) -> None:
@@ -194,7 +194,7 @@ async def _roll_back(hub: Client, member: Client, name: str, hub_id: str) -> Non
         if name in await members(hub):
             return
         await hub.resource("v1", "secrets").delete(name, NAMESPACE)
-    await _access.revoke(member, hub_id)
+    await access.revoke(member, hub_id)
 
 
 async def _addon_has_run(hub: Client) -> bool:
@@ -266,7 +266,7 @@ async def unjoin(session: Session, options: FederationUnjoinOptions) -> int:
     except ApiError as error:
         if not error.not_found:  # the garbage collector may be faster
             raise
-    if home := _install.local_home(session.config):
+    if home := install.local_home(session.config):
         await local.remember_members(home, hub)
     print(f"cluster/{name} unjoined")
     return 0
@@ -278,8 +278,8 @@ def _force_command(name: str) -> str:
 
 async def _check_stranded(hub: Client, name: str, known: dict[str, Object], *, force: bool) -> None:
     """Raise CliError if a member runs workloads that cannot leave it. With ``force``, only warn."""
-    bindings = (await hub.resource(API_VERSION, "resourcebindings").list())["items"]
-    stranded = "".join(f"\n  {escaped(line)}" for line in _bindings.stranded(name, bindings, known))
+    listed = (await hub.resource(API_VERSION, "resourcebindings").list())["items"]
+    stranded = "".join(f"\n  {escaped(line)}" for line in bindings.stranded(name, listed, known))
     if stranded and not force:
         raise CliError(
             f"{name} runs workloads that cannot move by themselves:{stranded}\n"
@@ -295,7 +295,7 @@ async def _reason_for_delay(session: Session, name: str) -> str:
     """Say why a member that is being unjoined is still there."""
     if drained := meta.get_condition((await members(session.client)).get(name, {}), "Drained"):
         return f"is unjoined once its workloads are ready in other members, but {escaped(drained['message'])}"
-    return f"is still being cleaned up by the add-on ({_addon_hint(session, _install.local_home(session.config))})"
+    return f"is still being cleaned up by the add-on ({_addon_hint(session, install.local_home(session.config))})"
 
 
 async def _await_gone(hub: Client, name: str, deadline: float) -> bool:

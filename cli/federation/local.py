@@ -5,17 +5,17 @@ import contextlib
 import json
 import time
 
-from minik8s.cli.federation import _install
+from minik8s.cli.federation import install
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.terminal import escaped
 from minik8s.cluster.planning.federation import MARKER
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.auth.kubeconfig import Config
-from minik8s.componentbase.host import statefile
+from minik8s.kubeclient.config.kubeconfig import Config
 from minik8s.kubeclient.federation import account_name, cluster_id, members
 from minik8s.kubeclient.rest import ApiError, Client
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util.host import statefile
 
 _INSTALL_TIMEOUT = 60.0
 
@@ -34,7 +34,7 @@ def update_hub(home: Home) -> None:
 
     async def update() -> None:
         async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s", blocking=True) as hub:
-            await _install.install(hub, time.monotonic() + _INSTALL_TIMEOUT)
+            await install.install(hub, time.monotonic() + _INSTALL_TIMEOUT)
             await remember_members(home, hub)
 
     try:

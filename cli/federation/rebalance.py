@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.federation import _bindings
+from minik8s.cli.federation import bindings
 from minik8s.cli.resource import builder
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session
 from minik8s.cli.util.terminal import escaped
-from minik8s.componentbase import wait
 from minik8s.kubeclient.federation import API_VERSION, members
+from minik8s.util import wait
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import FederationRebalanceOptions
@@ -66,8 +66,8 @@ async def _reschedule(session: Session, label: str, binding: Object, deadline: f
 
 
 def _report(label: str, before: Object, after: Object) -> None:
-    old = _bindings.placement(before)
-    new = _bindings.destination(after)
+    old = bindings.placement(before)
+    new = bindings.destination(after)
     if old == new:
         print(escaped(f"{label} is placed as its policy says: {new}"))
         return

@@ -6,10 +6,10 @@ import sys
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli._creation import creates
 from minik8s.cli.generators import labels_of, new_object
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, writer
+from minik8s.cli.resource.creation import creates
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, one_name, require
 from minik8s.kubeclient.rest import ApiError

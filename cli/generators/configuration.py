@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import quantity, selectors
 from minik8s.apimachinery.meta import Object
-from minik8s.cli._creation import creates
 from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.generators import int_or_string, new_object
+from minik8s.cli.resource.creation import creates
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import one_name
-from minik8s.componentbase.formats import reader
+from minik8s.util.formats import reader
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import (

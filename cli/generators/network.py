@@ -6,9 +6,9 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli._creation import creates
 from minik8s.cli.flags import OptionalFlags, key_values
 from minik8s.cli.generators import int_or_string, new_object
+from minik8s.cli.resource.creation import creates
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import one_name, require
 

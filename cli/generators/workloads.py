@@ -6,8 +6,8 @@ import re
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli._creation import creates
 from minik8s.cli.generators import new_object
+from minik8s.cli.resource.creation import creates
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, one_name, require
 

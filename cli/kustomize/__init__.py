@@ -19,7 +19,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.kustomize.filenames import NAMES
 from minik8s.cli.util.errors import CliError, write_error
 from minik8s.cli.util.session import Session
-from minik8s.componentbase.formats import reader
+from minik8s.util.formats import reader
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import KustomizeOptions

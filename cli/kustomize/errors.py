@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from minik8s.componentbase.formats.reader import ReadError
+from minik8s.util.formats.reader import ReadError
 
 
 class BuildError(Exception):

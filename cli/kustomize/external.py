@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.errors import CliError
-from minik8s.componentbase.formats import reader
-from minik8s.componentbase.host import programs
+from minik8s.util.formats import reader
+from minik8s.util.host import programs
 
 #: Set to ``builtin`` to ignore the programs on the PATH.
 CHOICE = "MK8S_KUSTOMIZE"

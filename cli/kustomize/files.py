@@ -12,7 +12,7 @@ from typing import Any
 from minik8s.cli.kustomize import nodes
 from minik8s.cli.kustomize.errors import BuildError, Unsupported, within
 from minik8s.cli.kustomize.nodes import Map, Node, child, text_of
-from minik8s.componentbase.formats import reader
+from minik8s.util.formats import reader
 
 _REMOTE = re.compile(r"(git::)?([a-z]+://|[\w.-]+@[\w.-]+[:/]|github\.com[:/])", re.IGNORECASE)
 _SCHEMA_COMMENT = re.compile(r'#[ \t]*\{[^#\n]*("x-kubernetes-patch-|"#/definitions/io\.k8s\.api)')

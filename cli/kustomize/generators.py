@@ -14,7 +14,7 @@ from minik8s.cli.kustomize import nodes
 from minik8s.cli.kustomize.errors import BuildError, Unsupported
 from minik8s.cli.kustomize.resources import Resource, with_id
 from minik8s.cli.kustomize.spec import Spec
-from minik8s.componentbase.formats import reader
+from minik8s.util.formats import reader
 
 _BASE64_WIDTH = 70
 #: kustomize stops reading an env file at a line of this many bytes, without an error.

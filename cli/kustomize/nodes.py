@@ -13,7 +13,7 @@ from decimal import Decimal
 from typing import Any, TypeAlias
 
 from minik8s.cli.kustomize.errors import BuildError, Unsupported
-from minik8s.componentbase.formats.reader import scalars
+from minik8s.util.formats.reader import scalars
 
 #: A Scalar, a list of nodes or a Map. None stands for a field that is absent.
 Node: TypeAlias = Any

@@ -11,7 +11,7 @@ from minik8s.cli.kustomize.merge import merge
 from minik8s.cli.kustomize.nodes import Scalar
 from minik8s.cli.kustomize.resources import Resource, check_unique, select, with_id
 from minik8s.cli.kustomize.spec import Spec
-from minik8s.componentbase.formats import reader
+from minik8s.util.formats import reader
 
 _INLINE = "the inline patch"
 

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, TypeAlias
 from minik8s.cli.kustomize import files
 from minik8s.cli.kustomize.errors import BuildError, Unsupported
 from minik8s.cli.kustomize.filenames import NAMES
-from minik8s.componentbase.formats.reader import Document
+from minik8s.util.formats.reader import Document
 
 #: A checked mapping in which every field of its shape is present.
 Spec: TypeAlias = dict[str, Any]

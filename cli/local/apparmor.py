@@ -4,7 +4,7 @@ import os
 import shutil
 import sys
 
-from minik8s.cli.local import _setup
+from minik8s.cli.local import setup
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.networking import rootless
 
@@ -18,13 +18,13 @@ def offer_profile(error: Exception) -> None:
     Otherwise return, with nothing changed. The command must have undone its work by now.
     """
     is_refused = isinstance(error, hostchecks.NoUserNamespaces | rootless.RootlessUnavailable)
-    if not (is_refused and remedies.apparmor_restricts() and _setup.has_terminal() and shutil.which("sudo")):
+    if not (is_refused and remedies.apparmor_restricts() and setup.has_terminal() and shutil.which("sudo")):
         return
     if _INSTALLED in os.environ:
-        _setup.say(f"The profile in {remedies.APPARMOR_FILE} is installed, but user namespaces are still refused.")
+        setup.say(f"The profile in {remedies.APPARMOR_FILE} is installed, but user namespaces are still refused.")
         return
-    _setup.say("Pods need user namespaces, which AppArmor forbids here. These commands allow them for this Python:\n")
-    if not _setup.offer(remedies.apparmor_installation(), sys.stderr):
+    setup.say("Pods need user namespaces, which AppArmor forbids here. These commands allow them for this Python:\n")
+    if not setup.offer(remedies.apparmor_installation(), sys.stderr):
         return
     sys.stdout.flush()
     # A profile attaches only when its program is executed.

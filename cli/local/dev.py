@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from minik8s.checkout import ROOT
-from minik8s.cli.local._sourcefiles import SourceFiles, packages_of
-from minik8s.cli.local._targets import named_components, running_cluster
+from minik8s.cli.local.sourcefiles import SourceFiles, packages_of
+from minik8s.cli.local.targets import named_components, running_cluster
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster.providers.interface import Foreground
 from minik8s.cluster.providers.registry import provider_of

@@ -8,11 +8,12 @@ import sys
 import textwrap
 from typing import TYPE_CHECKING
 
-from minik8s.cli.local import _clusterprobe, _setup, sudo
+from minik8s.cli.local import clusterprobe, setup, sudo
 from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
-from minik8s.cluster.host.networking import firewall, network, rootless
+from minik8s.cluster.host.firewall import openings
+from minik8s.cluster.host.networking import network, rootless
 from minik8s.cluster.operations.health import lockouts
 from minik8s.cluster.operations.health.status import network_overlaps, status, status_of
 from minik8s.cluster.operations.lifecycle import orphans
@@ -23,9 +24,9 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home, clusters
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Rootless, SharedNetwork, best_network
-from minik8s.componentbase.host import programs, system
-from minik8s.componentbase.linux import xtables
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.util.host import programs, system
+from minik8s.util.linux import xtables
+from minik8s.util.linux.privileges import has_root
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import DoctorOptions
@@ -100,17 +101,17 @@ def _fix(host: hostchecks.Host) -> int:
         spec.nftables = not spec.iptables
         findings += hostchecks.findings(host._replace(spec=spec))
     if sudo.invoking_user() is not None:
-        _setup.say("This checks what root needs. For clusters of your own, run it without sudo.")
+        setup.say("This checks what root needs. For clusters of your own, run it without sudo.")
     commands = list(dict.fromkeys(command for finding in findings for command in finding.commands))
     if not commands:
         remark = "; mk8s doctor shows what no command can fix here" if findings else ""
-        _setup.say(f"There is nothing to set up{remark}.")
+        setup.say(f"There is nothing to set up{remark}.")
         return int(any(finding.fatal for finding in findings))
     for line in dict.fromkeys(finding.lines()[0] for finding in findings if finding.commands):
         print(textwrap.fill(line, 100, initial_indent="# ", subsequent_indent="#   "))
-    if not _setup.offer(commands, sys.stdout):
+    if not setup.offer(commands, sys.stdout):
         return 1
-    _setup.say("Done. A running cluster gains this after mk8s down and mk8s up. Checking again:\n")
+    setup.say("Done. A running cluster gains this after mk8s down and mk8s up. Checking again:\n")
     # In a new process, because an AppArmor profile attaches only when its program is executed.
     arguments = [argument for argument in sys.orig_argv[1:] if argument != "--fix"]
     return programs.run_attached([sys.executable, *arguments]).code
@@ -127,7 +128,7 @@ def _check_from_admin() -> int:
         print(textwrap.indent(problem, " " * 9))
     for warning in report.warnings:
         print(f"note     {warning}")
-    works = report.healthy and _clusterprobe.prove(provider_of(Home(selection.COMPOSE)))
+    works = report.healthy and clusterprobe.prove(provider_of(Home(selection.COMPOSE)))
     print("\nthe machine was not checked, because this is a container of the cluster")
     return int(not works)
 
@@ -145,7 +146,7 @@ def _check_clusters() -> bool:
             for overlap in network_overlaps(provider):
                 print(f"note     cluster {name}: {overlap}")
             if not problems and provider.is_running():
-                if not _clusterprobe.prove(provider):
+                if not clusterprobe.prove(provider):
                     has_broken_cluster = True
                     problems = status_of(home).problems
                 problems += filter(None, [network.outbound_problem(provider.spec)])
@@ -192,5 +193,5 @@ def _detail(check: str, host: hostchecks.Host) -> str:
     """Return what follows the name of a check that has passed."""
     if check == "iptables" and host.spec.nftables:
         return ": not needed, because the kernel's nftables takes its place"
-    tables = firewall.active() if check == "firewall" and has_root() else []
+    tables = openings.active() if check == "firewall" and has_root() else []
     return f": up opens it for the cluster's own ports ({', '.join(tables)}), and down undoes it" if tables else ""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local import sudo
-from minik8s.cli.local._targets import named_components, running_cluster
+from minik8s.cli.local.targets import named_components, running_cluster
 from minik8s.cli.util.errors import UsageError
 from minik8s.cluster.operations import faults
 from minik8s.cluster.providers.registry import provider_of

@@ -17,7 +17,7 @@ def given(options: object) -> dict[str, str]:
 
 def _checked_by(parse: str) -> Callable[[str], str]:
     def check(text: str) -> str:
-        from minik8s.apimachinery import hollowbehavior  # only when such a flag is given
+        from minik8s.api import hollowbehavior  # only when such a flag is given
 
         try:
             getattr(hollowbehavior, parse)(text)

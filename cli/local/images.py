@@ -7,16 +7,16 @@ import shlex
 import sys
 from typing import TYPE_CHECKING
 
-from minik8s._images.requests import Build, List, Loaded, Pull, Remove, Request, Result
-from minik8s.cli._localcluster import lookup
-from minik8s.cli.local import _outdated
+from minik8s.cli.local import outdated
+from minik8s.cli.localcluster import lookup
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.nodes import images
+from minik8s.cluster.operations.images import catalog
 from minik8s.cluster.planning import machine
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
+from minik8s.images.requests import Build, List, Loaded, Pull, Remove, Request, Result
 from minik8s.kubeclient import ApiError, ConfigError, TransportError
 
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ async def load(session: Session, options: ImageLoadOptions) -> int:
     try:
         home = _home(session, options)
         _check_restart(home, options)
-        code = max(images.load(home, source, options.tag, loaded=loaded) for source in options.words)
+        code = max(catalog.load(home, source, options.tag, loaded=loaded) for source in options.words)
         return await _settle(home, options, loaded, code)
     except ClusterError as error:
         raise CliError(str(error)) from None
@@ -70,10 +70,10 @@ async def build(session: Session, options: ImageBuildOptions) -> int:
         _check_restart(home, options)
         if request is None:
             context = f"./{directory}" if directory.startswith("-") else directory
-            with images.building(home, context, options.tag, flags, loaded=result.loaded) as code:
+            with catalog.building(home, context, options.tag, flags, loaded=result.loaded) as code:
                 return await _settle(home, options, result.loaded, code)
         _warn_of_dockerfile(directory, options)
-        code = images.submit(home, request, result=result)
+        code = catalog.submit(home, request, result=result)
         return await _settle(home, options, result.loaded, code)
     except ClusterError as error:
         raise CliError(str(error)) from None
@@ -136,7 +136,7 @@ async def _settle(home: Home, options: ImageBuildOptions | ImageLoadOptions, loa
     for image in loaded:  # a name has an entry for each of the machine's image stores
         current.setdefault(image.name, []).extend(image.digests)
     try:
-        return await _outdated.settle(provider.kubeconfig, current, restart=options.restart) or code
+        return await outdated.settle(provider.kubeconfig, current, restart=options.restart) or code
     except (ApiError, ConfigError, TransportError, OSError) as error:
         if options.restart:
             raise CliError(f"the cluster has the image, but the restart failed: {error}") from None
@@ -153,7 +153,7 @@ async def others(session: Session, options: ImageOptions) -> int:
         raise UsageError(f"{options.command} takes no arguments")
     requests: dict[str, Request] = {"ls": List(), "pull": Pull(options.words), "rm": Remove(options.words)}
     try:
-        return images.submit(_home(session, options), requests[verb])
+        return catalog.submit(_home(session, options), requests[verb])
     except ClusterError as error:
         raise CliError(str(error)) from None
 
@@ -162,4 +162,4 @@ async def cache(session: Session, options: ImageCacheOptions) -> int:
     """Run ``image cache`` or ``image prune``, depending on the command's name."""
     if options.words:
         raise UsageError(f"{options.command} takes no arguments")
-    return images.prune_cache() if options.command == "image prune" else images.show_cache()
+    return catalog.prune_cache() if options.command == "image prune" else catalog.show_cache()

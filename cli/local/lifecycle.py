@@ -59,7 +59,7 @@ def up(argv: list[str]) -> int:
 
 def report(error: Exception) -> int:
     """Print a failure without a traceback and return the exit code. With ``MK8S_DEBUG`` set, raise it instead."""
-    from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
+    from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
 
     if os.environ.get("MK8S_DEBUG"):
         raise error

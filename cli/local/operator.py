@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import manifests
 from minik8s.cli.util.errors import CliError, print_error
-from minik8s.componentbase.formats.printable import printable
 from minik8s.operatorcheck import CheckError, command
+from minik8s.util.formats.printable import printable
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import OperatorCheckOptions

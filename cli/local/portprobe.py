@@ -5,8 +5,8 @@ import enum
 import time
 
 from minik8s.cluster.deadline import Deadline
-from minik8s.componentbase import wait
-from minik8s.componentbase.net.httprequest import encode_head
+from minik8s.net.httprequest import encode_head
+from minik8s.util import wait
 
 #: A forwarder accepts connections before it has a backend. A port that only ever accepts them is taken for a server of
 #: another protocol once it has done so for this many seconds and this many times; a timeout counts for several.

@@ -11,8 +11,8 @@ from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.ownership import stranger_at
 from minik8s.cluster.state.variants import Compose
-from minik8s.componentbase import wait
 from minik8s.kubeclient import Client, Config
+from minik8s.util import wait
 
 if TYPE_CHECKING:
     from minik8s.cluster.operations.lifecycle.up import Result

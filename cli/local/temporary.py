@@ -20,7 +20,7 @@ from minik8s.cluster.operations.lifecycle import temporary
 from minik8s.cluster.operations.lifecycle.up import Result
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.environment import isolated
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import WithFlags

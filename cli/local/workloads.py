@@ -12,13 +12,13 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.terminal import escaped
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.progress import Progress
-from minik8s.componentbase.wait import AsyncAttempts
-from minik8s.componentbase.world import current_world
 from minik8s.diagnosis import containers, diagnose
 from minik8s.diagnosis import pods as pod_rules
 from minik8s.diagnosis import workloads as workload_rules
 from minik8s.diagnosis.reader import events_about
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.util.wait import AsyncAttempts
+from minik8s.util.world import current_world
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client

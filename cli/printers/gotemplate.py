@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Any
 
-from minik8s.cli.printers._gosyntax import Node, Operand, Parser, Pipeline, Token
 from minik8s.cli.printers.gofunctions import Missing, TemplateError, call, children, shown, truth
+from minik8s.cli.printers.gosyntax import Node, Operand, Parser, Pipeline, Token
 
 __all__ = ["Node", "Template", "Token"]
 

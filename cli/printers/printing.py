@@ -14,7 +14,7 @@ from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import pretty_json
 from minik8s.cli.util.terminal import aligned, escaped
-from minik8s.componentbase.formats import reader
+from minik8s.util.formats import reader
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import OutputFlags
@@ -37,7 +37,7 @@ def dump_yaml(value: Any, *, fold: bool = False) -> str:
     """Serialize to YAML as kubectl does, with sorted keys and multi-line strings as blocks. ``fold`` also breaks long
     lines as it does, which is for output rather than for editing.
     """
-    from minik8s.componentbase.formats.yamlwriter import dump
+    from minik8s.util.formats.yamlwriter import dump
 
     return dump(value, width=80) if fold else dump(value)
 

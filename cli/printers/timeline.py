@@ -9,7 +9,7 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers.milestones import PodHistory, pod_histories
 from minik8s.cli.printers.tracerows import Row, rows
-from minik8s.componentbase.formats.printable import printable
+from minik8s.util.formats.printable import printable
 
 #: The width of the start and duration columns, and of the process column.
 _TIMES_WIDTH = 15

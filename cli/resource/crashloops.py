@@ -1,7 +1,8 @@
 """Detects whether a pod or workload that is not ready is in a crash loop, so that waiting for it is useless."""
 
-from minik8s.apimachinery import endedby, meta
-from minik8s.apimachinery.endedby import EndedBy
+from minik8s.api import endedby
+from minik8s.api.endedby import EndedBy
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector, from_set
 from minik8s.kubeclient.rest import Client

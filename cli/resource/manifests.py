@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.util.errors import CliError
-from minik8s.componentbase.formats import reader
-from minik8s.componentbase.formats.reader.source import check_size
-from minik8s.componentbase.formats.shapes import mismatch
+from minik8s.util.formats import reader
+from minik8s.util.formats.reader.source import check_size
+from minik8s.util.formats.shapes import mismatch
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import GlobalOptions
-    from minik8s.componentbase.formats.reader import Document
+    from minik8s.util.formats.reader import Document
 
 #: The suffix of kubectl's validation errors.
 VALIDATION_HINT = "; if you choose to ignore these errors, turn validation off with --validate=false"
@@ -156,7 +156,7 @@ def format_yaml_error(error: Any) -> str:
 def _download(url: str) -> bytes:
     import httpx
 
-    from minik8s.componentbase.net import egress
+    from minik8s.net import egress
 
     try:
         with egress.client(follow_redirects=True) as web, web.stream("GET", url) as response:

@@ -9,7 +9,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.errors import print_error
 from minik8s.cli.util.session import Session, request_timeout, with_timeout
 from minik8s.kubeclient.rest import ApiError, ResourceClient
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
 
 _RETRY_SECONDS = 0.5
 

@@ -15,8 +15,8 @@ from minik8s.cli.printers import printing
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, request_timeout
-from minik8s.componentbase.formats import jsontext, reader
-from minik8s.componentbase.formats.duration import format_seconds
+from minik8s.util.formats import jsontext, reader
+from minik8s.util.formats.duration import format_seconds
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import GlobalOptions, OutputFlags, RawFlags

@@ -5,7 +5,6 @@ To add a command, add a row here, and its function. :mod:`cli.options.commands` 
 
 from minik8s.cli.flags import flags_of
 from minik8s.cli.table import (
-    _kuberc,
     basic,
     cluster,
     create,
@@ -14,6 +13,7 @@ from minik8s.cli.table import (
     diagnosis,
     federation,
     images,
+    kuberc,
     learn,
     scenario,
     settings,
@@ -33,7 +33,7 @@ GROUPS: dict[str, tuple[Command, ...]] = {
     "Inspecting workloads and access": (*diagnosis.WHY, *tracing.TRACING, *troubleshooting.TROUBLESHOOTING),
     "Manifests and patches": deploy.ADVANCED,
     "Labels, annotations and completion": settings.SETTINGS,
-    "API discovery and client configuration": (*settings.OTHER, *_kuberc.KUBERC),
+    "API discovery and client configuration": (*settings.OTHER, *kuberc.KUBERC),
     "Federation": federation.FEDERATION,
     "Scenarios": (*scenario.SCENARIO, *simulation.SIMULATION),
 }

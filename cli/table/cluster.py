@@ -155,7 +155,7 @@ A joined machine first leaves its cluster
         + FAULTS.format(what="the suite's watches", kinds="watch"),
         flag_error_code=2,
     ),
-    Command("kind", "_kind.main:main", "Run a command line of kind, or install a kind that does", flags=None),
+    Command("kind", "kind.main:main", "Run a command line of kind, or install a kind that does", flags=None),
     Command("operator", "", "Test an operator that is written in any language"),
     Command(
         "operator check",

@@ -5,7 +5,7 @@ from minik8s.cli.table.row import Command
 LEARN = (
     Command(
         "learn",
-        "minik8s.learn._commands:overview",
+        "minik8s.learn.commands:overview",
         "Learn Kubernetes by exercises: list them, with your progress",
         "[SUBCOMMAND]",
         "",
@@ -18,7 +18,7 @@ LEARN = (
     ),
     Command(
         "learn start",
-        "minik8s.learn._commands:start",
+        "minik8s.learn.commands:start",
         "Set up an exercise on the course's own cluster, and show its task",
         "[EXERCISE]",
         "--provider='': how to run the course's cluster: supervisor or compose (default: as for mk8s up)",
@@ -29,7 +29,7 @@ LEARN = (
     ),
     Command(
         "learn check",
-        "minik8s.learn._commands:check",
+        "minik8s.learn.commands:check",
         "Judge the current exercise on your cluster, or the files of named ones on a new cluster",
         "[EXERCISE...]",
         """
@@ -46,13 +46,13 @@ LEARN = (
     ),
     Command(
         "learn verify",
-        "minik8s.learn._commands:verify",
+        "minik8s.learn.commands:verify",
         "Try exercises with their solutions and mistakes; by default those that you have added",
         "[EXERCISE...]",
     ),
     Command(
         "learn replay",
-        "minik8s.learn._commands:replay",
+        "minik8s.learn.commands:replay",
         "Run one case of a Build exercise again, and show its whole story",
         "CASE",
         "",
@@ -61,10 +61,10 @@ LEARN = (
         mk8s learn replay simulation:7               # the simulator, with the seed 7
         """,
     ),
-    Command("learn hint", "minik8s.learn._commands:hint", "Show one more hint", "[EXERCISE]"),
-    Command("learn solution", "minik8s.learn._commands:solution", "Show a solution, and explain it", "[EXERCISE]"),
-    Command("learn reset", "minik8s.learn._commands:reset", "Start the current exercise over; your files are kept"),
+    Command("learn hint", "minik8s.learn.commands:hint", "Show one more hint", "[EXERCISE]"),
+    Command("learn solution", "minik8s.learn.commands:solution", "Show a solution, and explain it", "[EXERCISE]"),
+    Command("learn reset", "minik8s.learn.commands:reset", "Start the current exercise over; your files are kept"),
     Command(
-        "learn stop", "minik8s.learn._commands:stop", "Remove the course's cluster; your files and progress are kept"
+        "learn stop", "minik8s.learn.commands:stop", "Remove the course's cluster; your files and progress are kept"
     ),
 )

@@ -10,10 +10,10 @@ from urllib.parse import urlencode
 
 from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.util.errors import CliError
-from minik8s.componentbase.auth.kubeconfig import Config, ConfigError, server_url
-from minik8s.componentbase.auth.kubeconfigfile import InvalidConfig
+from minik8s.kubeclient.config.kubeconfig import Config, ConfigError, server_url
+from minik8s.kubeclient.config.kubeconfigfile import InvalidConfig
 from minik8s.kubeclient.rest import ApiError, Client
-from minik8s.kubeclient.wire import Response
+from minik8s.kubeclient.transport.wire import Response
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import ConnectionOptions

@@ -6,9 +6,9 @@ import os
 import time
 from typing import NamedTuple
 
-from minik8s.componentbase.auth.kubeconfig import Config
-from minik8s.componentbase.formats import jsontext
+from minik8s.kubeclient.config.kubeconfig import Config
 from minik8s.kubeclient.rest import Client, ResourceClient
+from minik8s.util.formats import jsontext
 
 #: The cache's time to live, the same as kubectl's.
 _TTL_SECONDS = 6 * 3600

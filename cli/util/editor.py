@@ -6,9 +6,9 @@ import tempfile
 from pathlib import Path
 
 from minik8s.cli.util.errors import CliError
-from minik8s.componentbase.formats import reader
-from minik8s.componentbase.formats.reader.source import check_line_ends
-from minik8s.componentbase.host import programs
+from minik8s.util.formats import reader
+from minik8s.util.formats.reader.source import check_line_ends
+from minik8s.util.host import programs
 
 
 def launch_editor(text: str, *, windows: bool = False, environment: dict[str, str] | None = None) -> str:

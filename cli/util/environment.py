@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import target_of
-from minik8s.componentbase.host import roots
+from minik8s.util.host import roots
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import GlobalOptions

@@ -6,8 +6,8 @@ from typing import Any
 
 from minik8s.cli.flags import Flag, Options
 from minik8s.cli.util.errors import CliError, print_error
-from minik8s.componentbase.formats import reader
-from minik8s.componentbase.formats.shapes import mismatch
+from minik8s.util.formats import reader
+from minik8s.util.formats.shapes import mismatch
 
 Preference = dict[str, Any]
 

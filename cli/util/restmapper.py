@@ -10,8 +10,8 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.discovery import ApiResource, DiscoveryCache
 from minik8s.cli.util.errors import CliError, print_error
-from minik8s.componentbase.formats.shapes import mismatch
 from minik8s.kubeclient.rest import Client
+from minik8s.util.formats.shapes import mismatch
 
 #: How many times discovery is polled for a newly defined kind, and the interval in seconds.
 _ATTEMPTS = 100

@@ -19,13 +19,13 @@ from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.util.errors import CliError, UsageError, disk_hint, format_api_error
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import target
-from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
-from minik8s.componentbase.formats.reader import ReadError
+from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
+from minik8s.util.formats.reader import ReadError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import ConnectionOptions, GlobalOptions
     from minik8s.cli.util.restmapper import RESTMapper
-    from minik8s.componentbase.auth.kubeconfig import Config
+    from minik8s.kubeclient.config.kubeconfig import Config
     from minik8s.kubeclient.rest import Client
 
 Command = Callable[["Session", Any], Coroutine[Any, Any, int]]
@@ -188,7 +188,7 @@ def request_timeout(options: ConnectionOptions) -> float:
     """Return ``--request-timeout`` in seconds. The flag takes a duration or a plain number."""
     if "request-timeout" not in options.given:
         return _DEFAULT_TIMEOUT
-    from minik8s.componentbase.formats.duration import parse_seconds
+    from minik8s.util.formats.duration import parse_seconds
 
     text = options.request_timeout
     try:
@@ -244,9 +244,9 @@ def execute(command: Command, options: ConnectionOptions) -> int:
 
 def format_error(error: Exception, options: ConnectionOptions) -> str:
     """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
-    from minik8s.componentbase.auth.kubeconfig import ConfigError, NoKubeconfig
+    from minik8s.kubeclient.config.kubeconfig import ConfigError, NoKubeconfig
     from minik8s.kubeclient.rest import ApiError
-    from minik8s.kubeclient.wire import TransportError
+    from minik8s.kubeclient.transport.wire import TransportError
 
     if isinstance(error, ApiError) and error.code == 401:
         from minik8s.cluster.certs import validity

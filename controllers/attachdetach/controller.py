@@ -8,13 +8,13 @@ PersistentVolumes with the same driver and handle are one volume, and share thei
 import asyncio
 import re
 
+from minik8s.api.volumes import claims_of
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
-from minik8s.apimachinery.volumes import claims_of
 from minik8s.componentbase.process import first_failure
-from minik8s.controllers import pods
 from minik8s.controllers.attachdetach import plan
 from minik8s.controllers.loop import BaseController, Context
+from minik8s.controllers.util import pods
 from minik8s.controllers.volumeprotection import index_claims
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import without_managed_fields

@@ -2,5 +2,5 @@
 ``pkg/controller/bootstrap``.
 
 Off by default, as upstream. Clusters that machines join use ``--controllers=*,bootstrapsigner,tokencleaner``. The
-token format is in :mod:`apimachinery.bootstraptokens`.
+token format is in :mod:`api.bootstraptokens`.
 """

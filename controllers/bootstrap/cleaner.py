@@ -2,7 +2,7 @@
 
 import math
 
-from minik8s.apimachinery import bootstraptokens as tokens
+from minik8s.api import bootstraptokens as tokens
 from minik8s.apimachinery import meta
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError

@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Iterable
 
-from minik8s.apimachinery import bootstraptokens as tokens
+from minik8s.api import bootstraptokens as tokens
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context

@@ -5,10 +5,10 @@ from typing import Any
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.cron import Schedule, ScheduleError
-from minik8s.controllers.controller_ref import controller_index, owned_index, skip_if_managed_elsewhere
 from minik8s.controllers.cronjob.plan import Plan, reconcile, seconds_until_next, zone_of
 from minik8s.controllers.job.plan import end_of
 from minik8s.controllers.loop import BaseController, Context
+from minik8s.controllers.util.controller_ref import controller_index, owned_index, skip_if_managed_elsewhere
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.events import reference
 from minik8s.kubeclient.informer import key_of

@@ -6,7 +6,7 @@ Upstream: ``failedPodsBackoff`` in pkg/controller/daemon.
 from collections.abc import Hashable
 from typing import NamedTuple
 
-from minik8s.componentbase.backoff import Backoff
+from minik8s.util.backoff import Backoff
 
 _BACKOFF = Backoff(1.0, cap=900.0)
 

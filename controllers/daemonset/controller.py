@@ -3,18 +3,18 @@
 import orjson
 
 from minik8s.apimachinery import meta, v1
-from minik8s.controllers import pods
-from minik8s.controllers.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
 from minik8s.controllers.daemonset.backoff import FailedPodBackoff
 from minik8s.controllers.daemonset.placement import make_pod, should_run, target_of
 from minik8s.controllers.daemonset.plan import Plan, reconcile
-from minik8s.controllers.dependents import Dependents, selector_of
 from minik8s.controllers.deployment import template
-from minik8s.controllers.expectations import ControllerExpectations
-from minik8s.controllers.history import POD_LABEL, ControllerHistory, HashCollision, hash_of, same, template_of
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.podcontrol import PodControl, slow_start
-from minik8s.controllers.throttle import SyncThrottle
+from minik8s.controllers.util import pods
+from minik8s.controllers.util.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
+from minik8s.controllers.util.dependents import Dependents, selector_of
+from minik8s.controllers.util.expectations import ControllerExpectations
+from minik8s.controllers.util.history import POD_LABEL, ControllerHistory, HashCollision, hash_of, same, template_of
+from minik8s.controllers.util.podcontrol import PodControl, slow_start
+from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 

@@ -2,11 +2,11 @@
 
 import copy
 
+from minik8s.api.nodeaffinity import matches
+from minik8s.api.tolerations import matching
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.nodeaffinity import matches
-from minik8s.apimachinery.tolerations import matching
-from minik8s.controllers.history import POD_LABEL, hash_of, template_of
+from minik8s.controllers.util.history import POD_LABEL, hash_of, template_of
 
 _TOLERATED = (
     ("node.kubernetes.io/not-ready", "NoExecute"),

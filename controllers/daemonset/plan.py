@@ -3,10 +3,10 @@
 from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta, v1
-from minik8s.controllers import pods
 from minik8s.controllers.daemonset.placement import should_run, target_of
-from minik8s.controllers.history import POD_LABEL
-from minik8s.controllers.intorstr import scaled
+from minik8s.controllers.util import pods
+from minik8s.controllers.util.history import POD_LABEL
+from minik8s.controllers.util.intorstr import scaled
 
 
 @dataclass

@@ -1,14 +1,14 @@
 """The Deployment controller: watches Deployments, their ReplicaSets and pods, and applies the plan."""
 
 from minik8s.apimachinery import meta, v1
-from minik8s.controllers import controller_ref
-from minik8s.controllers.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
-from minik8s.controllers.dependents import Dependents, selector_of
 from minik8s.controllers.deployment import status, template
-from minik8s.controllers.deployment._matching import find_new_set, find_set_to_alias
-from minik8s.controllers.deployment._rollback import requested_rollback
+from minik8s.controllers.deployment.matching import find_new_set, find_set_to_alias
 from minik8s.controllers.deployment.plan import Plan, reconcile
+from minik8s.controllers.deployment.rollback import requested_rollback
 from minik8s.controllers.loop import BaseController, Context
+from minik8s.controllers.util import controller_ref
+from minik8s.controllers.util.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
+from minik8s.controllers.util.dependents import Dependents, selector_of
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.deployment import revision, status, strategy, template
-from minik8s.controllers.deployment._matching import creation_order, find_new_set
+from minik8s.controllers.deployment.matching import creation_order, find_new_set
 from minik8s.controllers.deployment.strategy import replicas_of
 
 

@@ -2,10 +2,10 @@
 proportional scaling.
 """
 
-from minik8s._strconv import MAX_INT32, MAX_INT64, parse_int64
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.controllers.deployment.template import ALIAS_ANNOTATION
+from minik8s.util.strconv import MAX_INT32, MAX_INT64, parse_int64
 
 REVISION = "deployment.kubernetes.io/revision"
 HISTORY = "deployment.kubernetes.io/revision-history"

@@ -5,7 +5,7 @@ from typing import Literal
 
 from minik8s.apimachinery import v1
 from minik8s.controllers.deployment import revision
-from minik8s.controllers.intorstr import scaled
+from minik8s.controllers.util.intorstr import scaled
 
 _Count = Literal["replicas", "readyReplicas", "availableReplicas", "terminatingReplicas"]
 

@@ -8,15 +8,15 @@ from collections import OrderedDict
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import wait
-from minik8s.componentbase.backoff import Backoff
 from minik8s.controllers.garbagecollector import decision
 from minik8s.controllers.garbagecollector.decision import Decision, decide
 from minik8s.controllers.garbagecollector.graph import Entry, Graph
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.throttle import batching_delay
+from minik8s.controllers.util.throttle import batching_delay
 from minik8s.kubeclient import ApiError, Informer, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
+from minik8s.util import wait
+from minik8s.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,8 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
-from minik8s.apimachinery import meta, podresources, quantity, v1
+from minik8s.api import podresources
+from minik8s.apimachinery import meta, quantity, v1
 from minik8s.apimachinery.meta import Object
 
 

@@ -2,9 +2,9 @@
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
+from minik8s.util.world import current_world
 
 #: Minimum seconds between discovery refreshes for unknown kinds.
 _REDISCOVERY_SECONDS = 10.0

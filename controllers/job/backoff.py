@@ -7,9 +7,9 @@ its own delay and limit; its failure count travels from a pod to its replacement
 from collections.abc import Iterable
 
 from minik8s.apimachinery import meta, v1
-from minik8s.componentbase import backoff
 from minik8s.controllers.job import failure
 from minik8s.controllers.job.pod import finished_at, has_failed, has_succeeded, is_tracked, number_annotation
+from minik8s.util import backoff
 
 FAILURES = "batch.kubernetes.io/job-index-failure-count"
 IGNORED_FAILURES = "batch.kubernetes.io/job-index-ignored-failure-count"

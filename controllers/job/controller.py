@@ -4,15 +4,15 @@ import orjson
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
-from minik8s.controllers.controller_ref import ControllerRefManager
-from minik8s.controllers.dependents import Dependents, selector_of
-from minik8s.controllers.expectations import ControllerExpectations
 from minik8s.controllers.job.backoff import BackoffRecord
 from minik8s.controllers.job.plan import Plan, end_of, reconcile
 from minik8s.controllers.job.pod import FINALIZER, is_tracked, make
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.podcontrol import PodControl, slow_start
-from minik8s.controllers.throttle import SyncThrottle
+from minik8s.controllers.util.controller_ref import ControllerRefManager
+from minik8s.controllers.util.dependents import Dependents, selector_of
+from minik8s.controllers.util.expectations import ControllerExpectations
+from minik8s.controllers.util.podcontrol import PodControl, slow_start
+from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.controllers import pods
 from minik8s.controllers.job import backoff, failure, indexes
 from minik8s.controllers.job.pod import finished_at, has_failed, has_succeeded, is_indexed, is_tracked, valid_index
+from minik8s.controllers.util import pods
 
 #: The most pods that lose their finalizer in one sync, so that the status stays small.
 _BATCH = 500

@@ -5,11 +5,11 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from minik8s.apimachinery import meta, v1
-from minik8s.controllers import pods
 from minik8s.controllers.job import backoff, indexes, success
 from minik8s.controllers.job.backoff import BackoffRecord
 from minik8s.controllers.job.counting import Count, count
 from minik8s.controllers.job.pod import index_of, is_indexed, is_tracked, only_replaces_failed, valid_index
+from minik8s.controllers.util import pods
 
 #: The most pods created or deleted in one sync.
 _BURST = 500

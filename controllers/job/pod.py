@@ -1,7 +1,7 @@
 """Builds a Job's pods, and reads their index, outcome and finish time."""
 
 from minik8s.apimachinery import meta, v1
-from minik8s.controllers import pods
+from minik8s.controllers.util import pods
 
 FINALIZER = "batch.kubernetes.io/job-tracking"
 INDEX = "batch.kubernetes.io/job-completion-index"

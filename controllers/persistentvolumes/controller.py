@@ -1,9 +1,9 @@
 """The PersistentVolume controller: syncs volumes and claims one at a time, applying the steps from :mod:`.plan`."""
 
-from minik8s.apimachinery import meta, v1, volumes
-from minik8s.apimachinery.classes import default_storage_class
+from minik8s.api import volumes
+from minik8s.api.classes import default_storage_class
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
-from minik8s.controllers import pods
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.persistentvolumes.mutation_cache import MutationCache
 from minik8s.controllers.persistentvolumes.plan import (
@@ -23,6 +23,7 @@ from minik8s.controllers.persistentvolumes.plan import (
     unbound,
     volume_step,
 )
+from minik8s.controllers.util import pods
 from minik8s.controllers.volumeprotection import index_claims
 from minik8s.kubeclient import ApiError, Informer
 from minik8s.kubeclient.informer import key_of

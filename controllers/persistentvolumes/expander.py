@@ -3,7 +3,7 @@
 It resizes nothing itself. That is done by the CSI resizer or, for the StorageClass ``standard``, by :mod:`.local`.
 """
 
-from minik8s.apimachinery import volumes
+from minik8s.api import volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient.informer import key_of

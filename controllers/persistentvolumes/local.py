@@ -15,14 +15,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from minik8s.apimachinery import hollow, meta, v1, volumes
+from minik8s.api import hollow, volumes
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.host import trees
-from minik8s.controllers._finalizers import remove_finalizer
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.persistentvolumes.controller import PROVISIONER_ANNOTATIONS
+from minik8s.controllers.util.finalizers import remove_finalizer
 from minik8s.kubeclient import ApiError, Informer, TransportError
 from minik8s.kubeclient.informer import key_of
+from minik8s.util.host import trees
 
 PROVISIONER = "minik8s.io/local"
 #: Keeps a deleted volume until its data is removed; upstream's provisioners use the same name.

@@ -7,7 +7,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from minik8s.apimachinery import meta, quantity, volumes
+from minik8s.api import volumes
+from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 

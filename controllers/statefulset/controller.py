@@ -4,13 +4,13 @@ from collections.abc import Iterable
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, OwnerReference
-from minik8s.controllers.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
-from minik8s.controllers.dependents import Dependents, selector_of
-from minik8s.controllers.history import ControllerHistory, HashCollision, template_of
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.podcontrol import CallError
 from minik8s.controllers.statefulset import identity, retention
 from minik8s.controllers.statefulset.plan import Plan, reconcile
+from minik8s.controllers.util.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
+from minik8s.controllers.util.dependents import Dependents, selector_of
+from minik8s.controllers.util.history import ControllerHistory, HashCollision, template_of
+from minik8s.controllers.util.podcontrol import CallError
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.informer import key_of
 

@@ -4,7 +4,7 @@ import re
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
-from minik8s.controllers.history import POD_LABEL
+from minik8s.controllers.util.history import POD_LABEL
 
 NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 INDEX_LABEL = "apps.kubernetes.io/pod-index"

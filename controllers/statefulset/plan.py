@@ -7,11 +7,11 @@ everything at once, except for updates, which take ``maxUnavailable`` pods at a 
 from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta, v1
-from minik8s.controllers import pods
-from minik8s.controllers._rejected import replacement_delay
-from minik8s.controllers.history import POD_LABEL
-from minik8s.controllers.intorstr import scaled
 from minik8s.controllers.statefulset.identity import ordinal_of, ordinals
+from minik8s.controllers.util import pods
+from minik8s.controllers.util.history import POD_LABEL
+from minik8s.controllers.util.intorstr import scaled
+from minik8s.controllers.util.rejected import replacement_delay
 
 #: The most pods created per sync, since ``replicas`` can be two billion. Their events trigger the next sync.
 _BURST = 500

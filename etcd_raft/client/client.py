@@ -7,7 +7,7 @@ Writes are retried only if they were certainly not applied: the request never le
 rejected it before proposing it. Otherwise they raise ``Unavailable`` or ``DeadlineExceeded`` with ``maybe_applied``
 set, and the caller decides.
 
-The client stays with an endpoint until it fails or stalls (``_stalls``), and refuses other stores (``_identity``).
+The client stays with an endpoint until it fails or stalls (``stalls``), and refuses other stores (``identity``).
 """
 
 import asyncio
@@ -16,12 +16,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase.backoff import Backoff
 from minik8s.etcd_raft import environment
-from minik8s.etcd_raft.client._identity import StoreIdentity
-from minik8s.etcd_raft.client._stalls import StallDetector
 from minik8s.etcd_raft.client.connection import Connection, Stream, open_channel
 from minik8s.etcd_raft.client.errors import DeadlineExceeded, EtcdError, Unavailable
+from minik8s.etcd_raft.client.identity import StoreIdentity
 from minik8s.etcd_raft.client.results import (
     Compare,
     DeleteResult,
@@ -36,8 +34,10 @@ from minik8s.etcd_raft.client.results import (
     op_get,
     op_put,
 )
+from minik8s.etcd_raft.client.stalls import StallDetector
 from minik8s.etcd_raft.client.watch import Watcher, WatchStream
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
+from minik8s.util.backoff import Backoff
 
 # Short enough to go unnoticed, long enough not to hammer a store that is down.
 _BACKOFF = Backoff(initial=0.02, cap=0.5)

@@ -8,9 +8,9 @@ import ssl
 from collections.abc import Awaitable, Callable, Iterable
 
 from minik8s.etcd_raft.client.errors import EtcdError, error_from
-from minik8s.etcd_raft.grpc.client import Channel, ClientStream, UnaryCall
-from minik8s.etcd_raft.grpc.status import RpcError
 from minik8s.etcd_raft.tlsinfo import Context, reloading
+from minik8s.net.grpc.client import Channel, ClientStream, UnaryCall
+from minik8s.net.grpc.status import RpcError
 
 Metadata = Iterable[tuple[str, str]]
 _Verify = Callable[[UnaryCall], Awaitable[None]]

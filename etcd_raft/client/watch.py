@@ -12,12 +12,12 @@ from collections import deque
 from collections.abc import AsyncIterator
 from typing import Any, Protocol
 
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.retrylog import RetryLog
 from minik8s.etcd_raft.client.connection import Connection, Stream
 from minik8s.etcd_raft.client.errors import Compacted, EtcdError, Unavailable
 from minik8s.etcd_raft.client.results import Event, WatchBatch
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
+from minik8s.util.backoff import Backoff
+from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
 

@@ -17,9 +17,9 @@ from typing import Any, BinaryIO
 
 import lmdb
 
-from minik8s.componentbase.host import system
 from minik8s.etcd_raft import bulkio, environment
 from minik8s.etcd_raft.histogram import Histogram
+from minik8s.util.host import system
 
 # LMDB's named databases. `meta` holds individual values by name.
 _DATABASES = (b"log", b"index", b"lease", b"meta")

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from minik8s.etcd_raft import environment
+from minik8s.etcd_raft.auth.users import AuthStore
 from minik8s.etcd_raft.mvcc import errors
 from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.mvcc.errors import StoreError
@@ -19,7 +20,6 @@ from minik8s.etcd_raft.mvcc.lease import Lessor
 from minik8s.etcd_raft.mvcc.store import Store
 from minik8s.etcd_raft.mvcc.txn import Applied, KVExecutor
 from minik8s.etcd_raft.mvcc.watch import WatchHub
-from minik8s.etcd_raft.parity.auth import AuthStore
 from minik8s.etcd_raft.proto import internal_pb2, rpc_pb2
 from minik8s.etcd_raft.raft.codec import decode_conf_change
 from minik8s.etcd_raft.raft.messages import ConfChange, ConfChangeType, Entry

@@ -9,21 +9,20 @@ from typing import Any, Protocol
 
 from google.protobuf.message import DecodeError
 
-from minik8s.etcd_raft.grpc.server import PROTOCOLS, Server, Streaming, Unary
-from minik8s.etcd_raft.grpc.status import Code, RpcError
+from minik8s.etcd_raft.auth.access import Auth, authorize, check_permission, identify
 from minik8s.etcd_raft.mvcc.errors import INVALID_TOKEN, StoreError
 from minik8s.etcd_raft.mvcc.txn import is_read_only
-from minik8s.etcd_raft.parity import administration
-from minik8s.etcd_raft.parity.access import Auth, authorize, check_permission, identify
-from minik8s.etcd_raft.parity.callcounts import CallCount, shown_code
-from minik8s.etcd_raft.parity.concurrency import Election, Lock
 from minik8s.etcd_raft.proto import election_pb2, lock_pb2
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
-from minik8s.etcd_raft.server import services
+from minik8s.etcd_raft.server import administration, services
+from minik8s.etcd_raft.server.callcounts import CallCount, shown_code
+from minik8s.etcd_raft.server.concurrency import Election, Lock
 from minik8s.etcd_raft.server.config import GRPC_OVERHEAD_BYTES, ServerConfig, address
 from minik8s.etcd_raft.server.member import Member
 from minik8s.etcd_raft.server.watch import Duplex, WatchService
 from minik8s.etcd_raft.tlsinfo import server_context
+from minik8s.net.grpc.server import PROTOCOLS, Server, Streaming, Unary
+from minik8s.net.grpc.status import Code, RpcError
 
 log = logging.getLogger(__name__)
 

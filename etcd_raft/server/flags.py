@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase.formats.duration import SECOND, parse_nanoseconds
+from minik8s.util.formats.duration import SECOND, parse_nanoseconds
 
 _OFF = ("", "false", "0")
 
@@ -291,7 +291,7 @@ def _from_environment(
 
 def _from_file(path: Path) -> list[str]:
     """Convert a YAML config file to command-line arguments."""
-    from minik8s.componentbase.formats import reader  # rarely needed
+    from minik8s.util.formats import reader  # rarely needed
 
     try:
         content = reader.load_file(path)

@@ -9,8 +9,8 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from minik8s.etcd_raft.mvcc.errors import StoreError
-from minik8s.etcd_raft.parity import metrics
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
+from minik8s.etcd_raft.server import metrics
 from minik8s.etcd_raft.server.config import API_VERSION, VERSION, ServerConfig, address
 from minik8s.etcd_raft.server.endpoints import Api
 from minik8s.etcd_raft.server.web import JSON, TEXT, Exchange, WebServer
@@ -56,7 +56,7 @@ class HealthServer:
     async def _serve_client(self, exchange: Exchange) -> None:
         if self._api.member.config.grpc_gateway and exchange.path.startswith(("/v3/", "/v3beta/")):
             if self._gateway is None:
-                from minik8s.etcd_raft.parity.gateway import Gateway  # rarely needed
+                from minik8s.etcd_raft.server.gateway import Gateway  # rarely needed
 
                 self._gateway = Gateway(self._api)
             await self._gateway.serve(exchange)

@@ -19,25 +19,25 @@ from typing import Any
 
 import lmdb
 
-from minik8s.componentbase import wait
 from minik8s.etcd_raft import environment
-from minik8s.etcd_raft._integrity import database_damage
+from minik8s.etcd_raft.integrity import database_damage
 from minik8s.etcd_raft.mvcc import errors
 from minik8s.etcd_raft.mvcc.backend import Backend
-from minik8s.etcd_raft.parity.hashing import hash_keys
 from minik8s.etcd_raft.proto.internal_pb2 import Membership as StoredMembership
 from minik8s.etcd_raft.proto.internal_pb2 import Request
 from minik8s.etcd_raft.raft.codec import decode_conf_change
 from minik8s.etcd_raft.raft.core import Config
 from minik8s.etcd_raft.raft.messages import ConfState, Entry, EntryType, HardState, Message, MessageType, Snapshot
 from minik8s.etcd_raft.raft.node import RawNode
-from minik8s.etcd_raft.server import _growth
+from minik8s.etcd_raft.server import growth
 from minik8s.etcd_raft.server.apply import State, unpack_applied
 from minik8s.etcd_raft.server.config import ConfigError, ServerConfig
+from minik8s.etcd_raft.server.hashing import hash_keys
 from minik8s.etcd_raft.server.membership import member_id
 from minik8s.etcd_raft.server.node import Fatal, Node
 from minik8s.etcd_raft.server.peers import PeerError, Transport
 from minik8s.etcd_raft.wal import WAL, Recovered, WALError
+from minik8s.util import wait
 
 log = logging.getLogger(__name__)
 
@@ -145,7 +145,7 @@ class Member:
         """Create the state and the WAL, either for a new cluster or to join an existing one."""
         config = self.config
         self._discard_unused_database()
-        has_joined = config.grow_cluster and await _growth.join_seed(config)
+        has_joined = config.grow_cluster and await growth.join_seed(config)
         if config.new_cluster and not has_joined:
             self.id = member_id(config.initial_cluster[config.name], config.token)
             self._open_state()
@@ -381,7 +381,7 @@ class Member:
         self._spawn(self._publish())
         self._spawn(self.transport.probe())
         if self.config.grow_cluster and self.id not in self.node.raft.voters:
-            self._spawn(_growth.call_seed(self.config, "promote"))
+            self._spawn(growth.call_seed(self.config, "promote"))
         if len(self.node.raft.voters) > 1:
             self._spawn(self._first_election())
         try:

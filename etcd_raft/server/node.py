@@ -36,9 +36,9 @@ from minik8s.etcd_raft.raft.messages import (
     TooMuchUncommitted,
 )
 from minik8s.etcd_raft.raft.node import RawNode, Ready
-from minik8s.etcd_raft.server._ticker import Ticker
 from minik8s.etcd_raft.server.apply import Applier, Result, State
 from minik8s.etcd_raft.server.readbatches import ReadBatches
+from minik8s.etcd_raft.server.ticker import Ticker
 from minik8s.etcd_raft.wal import WAL, WALError
 
 log = logging.getLogger(__name__)

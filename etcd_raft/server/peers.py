@@ -17,18 +17,18 @@ from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase import wait
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.host import system
-from minik8s.componentbase.retrylog import RetryLog
 from minik8s.etcd_raft import bulkio
 from minik8s.etcd_raft.histogram import NETWORK, Histogram
 from minik8s.etcd_raft.mvcc.errors import StoreError
 from minik8s.etcd_raft.raft.codec import decode_message, encode_message
 from minik8s.etcd_raft.raft.messages import Message, MessageType
-from minik8s.etcd_raft.server import _lookup
+from minik8s.etcd_raft.server import lookup
 from minik8s.etcd_raft.server.config import address
 from minik8s.etcd_raft.tlsinfo import TLS, client_context, server_context
+from minik8s.util import wait
+from minik8s.util.backoff import Backoff
+from minik8s.util.host import system
+from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
 
@@ -293,7 +293,7 @@ class Transport:
         host, port = address(url)
         context = self._client_context() if url.startswith("https") else None
         async with asyncio.timeout(_CONNECT_SECONDS):
-            reader, writer = await _lookup.open_connection(host, port, context)
+            reader, writer = await lookup.open_connection(host, port, context)
             # Like etcd's peer deadlines. Without this, TCP's retransmission back-off delays recovery after a
             # partition.
             raw_socket = writer.get_extra_info("socket")

@@ -7,7 +7,6 @@ in ``watch``, Cluster and Maintenance in ``parity/administration.py``.
 from contextvars import ContextVar
 from typing import Any
 
-from minik8s.componentbase import wait
 from minik8s.etcd_raft import environment
 from minik8s.etcd_raft.mvcc import errors, txn, wire
 from minik8s.etcd_raft.mvcc.lease import MAX_TTL
@@ -16,6 +15,7 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.internal_pb2 import Request
 from minik8s.etcd_raft.server.apply import contains_put
 from minik8s.etcd_raft.server.member import Member
+from minik8s.util import wait
 
 #: The authenticated user of the current request.
 current_user: ContextVar[str] = ContextVar("current_user", default="")

@@ -10,9 +10,9 @@ from collections import deque
 from typing import Any, Protocol
 
 from minik8s.etcd_raft import environment
+from minik8s.etcd_raft.auth.users import READ
 from minik8s.etcd_raft.mvcc import errors, wire
 from minik8s.etcd_raft.mvcc.watch import Watcher
-from minik8s.etcd_raft.parity.auth import READ
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.server.config import GRPC_OVERHEAD_BYTES
 from minik8s.etcd_raft.server.services import Services, current_user

@@ -12,8 +12,8 @@ from typing import Any
 from urllib.parse import parse_qs, unquote
 from wsgiref.handlers import format_date_time
 
-from minik8s.componentbase.net.httprequest import encode_response_head
-from minik8s.componentbase.net.httpstream import HttpError, RequestHead, read_body, read_head
+from minik8s.net.httprequest import encode_response_head
+from minik8s.net.httpstream import HttpError, RequestHead, read_body, read_head
 
 log = logging.getLogger(__name__)
 

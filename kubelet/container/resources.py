@@ -1,6 +1,7 @@
 """Translates requests and limits into kernel settings: CPU shares and quota, memory limit and oom_score_adj."""
 
-from minik8s.apimachinery import podresources, quantity, v1
+from minik8s.api import podresources
+from minik8s.apimachinery import quantity, v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.criapi import LinuxResources
 

@@ -4,7 +4,8 @@ The kubelet reports the condition ``AllContainersRestarting``, removes every con
 nothing has run. The containers that caused the restart are removed last, so a restarted kubelet can finish it.
 """
 
-from minik8s.apimachinery import restarts, v1
+from minik8s.api import restarts
+from minik8s.apimachinery import v1
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import ContainerState, ContainerStatus

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
-from minik8s.kubelet import _nodeview
+from minik8s.kubelet import nodeview
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.container.spec import full_name
@@ -99,7 +99,7 @@ def _seccomp(profile: ReadOnlyObject, profiles: Path) -> str:
     name = profile.get("localhostProfile") or ""
     if not name or name.startswith("/") or ".." in name.split("/"):
         raise config_error(f"localhostProfile {name!r} must be a path below {profiles}")
-    return f"localhost/{_nodeview.find(profiles / name)}"
+    return f"localhost/{nodeview.find(profiles / name)}"
 
 
 def _annotated_apparmor(pod: v1.Pod, container: v1.Container) -> str:

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from minik8s.apimachinery import restarts as rules
+from minik8s.api import restarts as rules
+from minik8s.api.podresources import is_sidecar as is_sidecar
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.podresources import is_sidecar as is_sidecar
 
 _SYSTEM_CRITICAL_PRIORITY = 2_000_000_000
 _DEFAULT_GRACE_SECONDS = 30

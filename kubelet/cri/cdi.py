@@ -11,10 +11,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase.formats import reader
-from minik8s.kubelet import _nodeview
-from minik8s.kubelet._containerized import on_host
+from minik8s.kubelet import nodeview
+from minik8s.kubelet.containerized import on_host
 from minik8s.kubelet.criapi import ContainerConfig, Device, Mount, RuntimeServiceError
+from minik8s.util.formats import reader
 
 log = logging.getLogger(__name__)
 
@@ -80,9 +80,9 @@ def _specs(folder: Path) -> Iterator[Any]:
     """Yield the valid spec files of a directory, and log the others."""
     try:
         with on_host():
-            if (source := _nodeview.find(folder)).exists():
+            if (source := nodeview.find(folder)).exists():
                 _check_ownership(source.stat())
-            paths = [path for name, path in _nodeview.files(folder).items() if name.endswith((".json", ".yaml"))]
+            paths = [path for name, path in nodeview.files(folder).items() if name.endswith((".json", ".yaml"))]
     except FileNotFoundError:
         return
     except (OSError, _InvalidSpec) as error:

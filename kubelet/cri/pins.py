@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
 
-from minik8s.kubelet import _containerized
+from minik8s.kubelet import containerized
 from minik8s.kubelet.cri import shim
 from minik8s.kubelet.criapi import Mount, RuntimeServiceError
 
@@ -82,7 +82,7 @@ class Pins:
 def _shim_of(sandbox_pid: int) -> int:
     """Return the pid of the engine's process that started a sandbox; 0 for 0."""
     try:
-        return _containerized.parent_of(sandbox_pid) if sandbox_pid else 0
+        return containerized.parent_of(sandbox_pid) if sandbox_pid else 0
     except OSError as error:
         raise RuntimeServiceError("the pod's sandbox has no process on this machine") from error
 
@@ -90,7 +90,7 @@ def _shim_of(sandbox_pid: int) -> int:
 def _is_hidden(mount: Mount, shim_pid: int) -> bool:
     """Return whether a volume is a mount point of ours, where the engine would find something else."""
     volume = mount.volume or mount.host_path
-    if _containerized.is_enabled() or not os.path.ismount(volume):  # the former has the engine's view
+    if containerized.is_enabled() or not os.path.ismount(volume):  # the former has the engine's view
         return False
     try:
         return not os.path.samefile(volume, f"/proc/{shim_pid}/root{os.path.realpath(volume)}")

@@ -3,9 +3,9 @@
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase.formats import gostructs
-from minik8s.kubelet import _nodeview, criapi
+from minik8s.kubelet import criapi, nodeview
 from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.util.formats import gostructs
 
 _PROFILE_SIZE = 1 << 20  # Docker's default profile has 15 kB
 _FILTER = gostructs.fields("caps", "arches", "minKernel")
@@ -23,7 +23,7 @@ _PROFILE = gostructs.fields(
 def of_host(path: str) -> str:
     """Return a host file's contents, or "" if it is missing. Pods get a copy, since they may write to it."""
     try:
-        return _nodeview.find(path).read_text(errors="surrogateescape")
+        return nodeview.find(path).read_text(errors="surrogateescape")
     except FileNotFoundError:
         return ""
 

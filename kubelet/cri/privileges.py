@@ -7,9 +7,9 @@
   (:mod:`.native.plain`).
 """
 
-from minik8s.componentbase.host import programs
-from minik8s.componentbase.linux import netns
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.util.host import programs
+from minik8s.util.linux import netns
+from minik8s.util.linux.privileges import has_root
 
 
 async def detect() -> tuple[str, str]:

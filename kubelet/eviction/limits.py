@@ -2,7 +2,8 @@
 
 from collections.abc import Mapping
 
-from minik8s.apimachinery import podresources, quantity, v1
+from minik8s.api import podresources
+from minik8s.apimachinery import quantity, v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import limits
 

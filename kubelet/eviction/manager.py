@@ -11,16 +11,14 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from minik8s.api.tolerations import matching
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.tolerations import matching
-from minik8s.componentbase.host import du
-from minik8s.componentbase.world import current_world
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class
 from minik8s.kubelet.criapi import ContainerState, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.events import RecordNodeEvent
-from minik8s.kubelet.eviction import _layers, limits, preemption, ranking
+from minik8s.kubelet.eviction import layers, limits, preemption, ranking
 from minik8s.kubelet.images import gc
 from minik8s.kubelet.images.gc import ImageGCManager
 from minik8s.kubelet.kuberuntime.stopper import remove_container
@@ -32,6 +30,8 @@ from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.podworkers import PodWorkers
 from minik8s.kubelet.status.manager import StatusManager
 from minik8s.kubelet.thresholds import Observations, PressureTracker, Threshold
+from minik8s.util.host import du
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 
@@ -229,7 +229,7 @@ class EvictionManager:
         if not limited:
             return False
         usage = await self._measure_disk(limited)
-        await self._add_layer_usage(usage, [pod for pod in limited if _layers.are_limited(pod)])
+        await self._add_layer_usage(usage, [pod for pod in limited if layers.are_limited(pod)])
 
         evicted = False
         for pod in limited:
@@ -316,7 +316,7 @@ class EvictionManager:
             for container in self._cache.pod(uid).running:
                 owners[container.id] = (uid, container.metadata.name)
 
-        sizes = await _layers.used(self._runtime, owners, inodes=inodes)
+        sizes = await layers.used(self._runtime, owners, inodes=inodes)
         for container_id, size in sizes.items():
             uid, name = owners[container_id]
             containers = usage[uid].containers

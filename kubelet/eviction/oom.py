@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from minik8s.apimachinery import quantity, v1
-from minik8s.kubelet import _endings
+from minik8s.kubelet import endings
 from minik8s.kubelet.container import labels, resources
 from minik8s.kubelet.cri.native import usage
 from minik8s.kubelet.criapi import ContainerStatus, ProcessLookup, RuntimeFeatures, RuntimeService, RuntimeServiceError
@@ -127,7 +127,7 @@ class OomKiller:
 
     async def _kill(self, container: ContainerStatus) -> None:
         log.info("killing container %s, which exceeds a memory limit", container.id[:12])
-        _endings.record_oom_kill(self._layout, container)
+        endings.record_oom_kill(self._layout, container)
         await self._runtime.stop_container(container.id, 0)
         await self._cache.refresh(container.pod_sandbox_id, container.id)
 

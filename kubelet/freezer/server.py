@@ -19,16 +19,16 @@ from typing import NamedTuple, Protocol, runtime_checkable
 import orjson
 
 from minik8s.apimachinery import meta, v1
-from minik8s.componentbase.host import statefile
-from minik8s.kubelet import _unixsocket
-from minik8s.kubelet._containerized import on_host
+from minik8s.kubelet import unixsocket
 from minik8s.kubelet.container import labels, spec
+from minik8s.kubelet.containerized import on_host
 from minik8s.kubelet.criapi import ContainerState, ContainerStatus, ProcessLookup, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.freezer import processes
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.podworkers import PodWorkers
 from minik8s.kubelet.pods.worker import Stage
 from minik8s.kubelet.probes.manager import ProbeManager
+from minik8s.util.host import statefile
 
 log = logging.getLogger(__name__)
 
@@ -77,7 +77,7 @@ class FreezeServer:
         """Thaw what an earlier kubelet has left frozen, and serve until cancelled."""
         if self._record.exists():
             await self._thaw(self._record.read_text().split())
-        await _unixsocket.serve_on_demand(self._socket, self._accept)
+        await unixsocket.serve_on_demand(self._socket, self._accept)
 
     async def _accept(self, listener: socket.socket) -> None:
         while True:

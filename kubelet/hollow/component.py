@@ -3,15 +3,16 @@
 import asyncio
 import logging
 
-from minik8s.apimachinery import hollow, v1
+from minik8s.api import hollow
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase.process import first_failure
-from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, failureevents
 from minik8s.kubelet.hollow.node import HollowKubelet
 from minik8s.kubelet.hollow.options import Options
 from minik8s.kubelet.hollow.server import serve
 from minik8s.kubelet.hollow.shared import Shared
+from minik8s.util.world import MACHINE, World, enter
 
 log = logging.getLogger(__name__)
 

@@ -5,8 +5,8 @@ A pod's start causes three events and one status update, so unlimited events wou
 
 from collections import defaultdict
 
-from minik8s.componentbase.tokenbucket import TokenBucket
-from minik8s.componentbase.world import current_world
+from minik8s.util.tokenbucket import TokenBucket
+from minik8s.util.world import current_world
 
 _BURST = 300.0
 

@@ -2,8 +2,6 @@
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.kubelet._volumestate import held_by_sandbox
-from minik8s.kubelet._volumeusage import volumes_in_use
 from minik8s.kubelet.criapi import Device, Mount
 from minik8s.kubelet.kuberuntime.hooks import HandlerRunner
 from minik8s.kubelet.probes.handlers import ProbeResult
@@ -11,6 +9,8 @@ from minik8s.kubelet.probes.manager import ProbeManager, ProbeWorker
 from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.volumes import payload
 from minik8s.kubelet.volumes.manager import VolumeFailure
+from minik8s.kubelet.volumes.volumestate import held_by_sandbox
+from minik8s.kubelet.volumes.volumeusage import volumes_in_use
 
 
 class FakeVolumes:

@@ -4,7 +4,8 @@ Addresses come from 240.0.0.0/4, which is reserved and routed nowhere, so they c
 however many hollow nodes there are. Node ``256 * A + B`` is 241.0.A.B, and its pods have 240.A.B.0/24.
 """
 
-from minik8s.apimachinery import hollow, v1
+from minik8s.api import hollow
+from minik8s.apimachinery import v1
 from minik8s.kubelet.hollow.options import Options
 from minik8s.kubelet.node.machine import MachineInfo
 from minik8s.kubelet.options import Options as KubeletOptions

@@ -8,17 +8,16 @@ import asyncio
 import logging
 from functools import partial
 
-from minik8s.apimachinery import hollow, v1
+from minik8s.api import hollow
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject, condition_is_true
-from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.process import first_failure
-from minik8s.componentbase.retrylog import RetryLog
 from minik8s.kubeclient import ApiError, EventRecorder, TransportError
 from minik8s.kubelet import admission
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.cri.hollow import runtime
 from minik8s.kubelet.hollow import adoption, fakes, identity
-from minik8s.kubelet.hollow._prober import InstantProber
+from minik8s.kubelet.hollow.prober import InstantProber
 from minik8s.kubelet.hollow.shared import NodePods, Shared
 from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
@@ -39,6 +38,8 @@ from minik8s.kubelet.pods.reporter import StatusReporter
 from minik8s.kubelet.pods.worker import PodWorker
 from minik8s.kubelet.probes.results import ResultsManager
 from minik8s.kubelet.resize.resizer import Resizer
+from minik8s.util.backoff import Backoff
+from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
 

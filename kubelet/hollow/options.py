@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from minik8s.apimachinery import hollow, quantity
-from minik8s.apimachinery.hollowbehavior import Behavior, Usage, parse_crash_rate, parse_start_time, parse_usage
+from minik8s.api import hollow
+from minik8s.api.hollowbehavior import Behavior, Usage, parse_crash_rate, parse_start_time, parse_usage
+from minik8s.apimachinery import quantity
 from minik8s.componentbase.flags import flag, parse
 from minik8s.componentbase.options import Connecting, Logging
 

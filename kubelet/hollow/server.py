@@ -14,10 +14,10 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from minik8s.apimachinery import hollow, meta
-from minik8s.componentbase.net.connection import listen
+from minik8s.api import hollow
+from minik8s.apimachinery import meta
+from minik8s.componentbase.serving.connection import listen
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
-from minik8s.componentbase.world import current_world
 from minik8s.kubelet.cri.hollow.runtime import NO_PROCESS
 from minik8s.kubelet.hollow.node import HollowKubelet
 from minik8s.kubelet.hollow.shared import Shared
@@ -27,6 +27,7 @@ from minik8s.kubelet.server.logs import BadOptions, LogOptions
 from minik8s.kubelet.server.lookup import not_found
 from minik8s.kubelet.stats.exposition import cadvisor, exposition, kubelet_metrics
 from minik8s.kubelet.stats.sample import NodeUsage, Sample
+from minik8s.util.world import current_world
 
 _METRICS = "text/plain; version=0.0.4; charset=utf-8"
 

@@ -4,7 +4,8 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from minik8s.apimachinery import hollow, v1
+from minik8s.api import hollow
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Informer
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler, key_of

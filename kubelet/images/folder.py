@@ -19,10 +19,10 @@ from typing import IO, Any
 
 import orjson
 
-from minik8s._images.layout import PACKED_LABEL
-from minik8s._images.platforms import ARCHITECTURES
-from minik8s.componentbase.host import statefile
+from minik8s.images.layout import PACKED_LABEL
+from minik8s.images.platforms import ARCHITECTURES
 from minik8s.kubelet.images.host import PROGRAMS
+from minik8s.util.host import statefile
 
 _BLOCK = tarfile.BLOCKSIZE
 _OCI = "application/vnd.oci.image"

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from minik8s._images import imagecache
-from minik8s.componentbase.host import statefile
+from minik8s.images import imagecache
+from minik8s.util.host import statefile
 
 #: ``uname -m`` -> OCI's name
 # "usr/local" is within "usr" unless it is a file system of its own.

@@ -7,10 +7,10 @@ container. An engine cannot, so the image is loaded again on the present one bef
 import asyncio
 import logging
 
-from minik8s._images import requests
-from minik8s.componentbase.host import programs
+from minik8s.images import requests
 from minik8s.kubelet.criapi import Image, ImageService
 from minik8s.kubelet.images import host, hostimage
+from minik8s.util.host import programs
 
 log = logging.getLogger(__name__)
 

@@ -21,8 +21,8 @@ from typing import IO, Any
 
 import orjson
 
-from minik8s._images.platforms import ARCHITECTURES
-from minik8s._images.references import parse
+from minik8s.images.platforms import ARCHITECTURES
+from minik8s.images.references import parse
 from minik8s.kubelet.criapi import ImageNotFound, Mount
 from minik8s.kubelet.images import folder, host
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
 from typing import Any
 
-from minik8s._images.references import Reference
+from minik8s.images.references import Reference
 
 #: ``username`` and ``password``, as ``ImageService.pull_image`` takes them.
 Credential = dict[str, str]

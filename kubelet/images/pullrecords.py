@@ -19,11 +19,11 @@ from typing import NamedTuple
 
 import orjson
 
-from minik8s._images import layout, references
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.host import statefile, trees
+from minik8s.images import layout, references
 from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images.keyring import Credential
+from minik8s.util.host import statefile, trees
 
 #: The grant of all pods: the image is public, the node has a login for it, or the user has brought it.
 EVERY_POD = "node"

@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Protocol
 
-from minik8s._images import layout
-from minik8s._images.references import try_parse
+from minik8s.images import layout
+from minik8s.images.references import try_parse
 from minik8s.kubelet.criapi import ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import hostimage
 

@@ -6,7 +6,7 @@ one. The caller passes all times, in seconds.
 
 from dataclasses import dataclass
 
-from minik8s.componentbase import backoff
+from minik8s.util import backoff
 
 INITIAL = 10.0
 MAXIMUM = 300.0

@@ -4,7 +4,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from minik8s.apimachinery import v1
-from minik8s.kubelet import hugepages, sysctls
+from minik8s.kubelet import sysctls
+from minik8s.kubelet.cm import hugepages
 from minik8s.kubelet.container import dns as pod_dns
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.dns import ClusterDns

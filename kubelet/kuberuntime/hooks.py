@@ -4,11 +4,11 @@ import asyncio
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.release import MINOR
-from minik8s.componentbase.net.httpstream import HttpError
 from minik8s.kubelet.criapi import RuntimeService
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.probes import handlers, http
 from minik8s.kubelet.probes.handlers import HandlerError
+from minik8s.net.httpstream import HttpError
 
 HTTP_FALLBACK = "LifecycleHTTPFallback"
 _USER_AGENT = f"kube-lifecycle/1.{MINOR}"

@@ -13,20 +13,20 @@ from typing import Any, NamedTuple
 
 import orjson
 
-from minik8s._images import references
-from minik8s._images.references import Reference
+from minik8s.api.pullcauses import CAUSE_ANNOTATION, PRESENT_ANNOTATION, PullCause
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.pullcauses import CAUSE_ANNOTATION, PRESENT_ANNOTATION, PullCause
-from minik8s.componentbase.formats import gostructs
-from minik8s.componentbase.world import current_world
-from minik8s.kubelet import _nodeview
+from minik8s.images import references
+from minik8s.images.references import Reference
+from minik8s.kubelet import nodeview
 from minik8s.kubelet.container import failures
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
 from minik8s.kubelet.images import keyring, progress, pullrecords
 from minik8s.kubelet.images.pullrecords import PullRecords
 from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff
+from minik8s.util.formats import gostructs
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 
@@ -99,7 +99,7 @@ def _auths(secret: Object) -> dict[str, Any]:
 
 def _node_auths() -> dict[str, Any]:
     """Return the ``auths`` map of the node's first usable login file, such as ``/var/lib/kubelet/config.json``."""
-    for path in _nodeview.login_files():
+    for path in nodeview.login_files():
         try:
             config = gostructs.loads(path.read_bytes(), gostructs.fields("auths"))
             return dict(config.get("auths", config))

@@ -6,11 +6,10 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
 
+from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.endedby import EndedBy
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.componentbase.world import current_world
-from minik8s.kubelet import _unwanted
+from minik8s.kubelet import unwanted
 from minik8s.kubelet.container import dns, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure, Failure
 from minik8s.kubelet.container.observed import ObservedPod
@@ -18,16 +17,17 @@ from minik8s.kubelet.cri import podfiles
 from minik8s.kubelet.criapi import ContainerStatus, PodSandboxConfig, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.events import RecordEvent, node_reference
 from minik8s.kubelet.kuberuntime import containerconfig, limitations, podlimits
-from minik8s.kubelet.kuberuntime._sandboxbackoff import SandboxBackoff
 from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.runtimeclass import RuntimeClasses
+from minik8s.kubelet.kuberuntime.sandboxbackoff import SandboxBackoff
 from minik8s.kubelet.kuberuntime.starter import ContainerStarter
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper, remove_logs
 from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.probes.results import ResultsManager
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 #: A restart of the whole pod has no back-off. This pause limits its rate, and lets its status reach the API server.
@@ -192,7 +192,7 @@ class KubeRuntimeManager:
             _check_hostname(pod, config.hostname)
             podlimits.require(pod, self._node)
             await self._classes.check(pod)  # raises unless the pod's RuntimeClass can run here
-            with _unwanted.dropped_by(interruptible.check), self._cache.creating_sandbox(config.metadata.uid):
+            with unwanted.dropped_by(interruptible.check), self._cache.creating_sandbox(config.metadata.uid):
                 sandbox_id = await self._run_sandbox(config)
         except Interrupted:
             raise

@@ -3,8 +3,9 @@
 A pod that has a sandbox is never asked, so it keeps running through an upgrade.
 """
 
-from minik8s.apimachinery import pidlimit, podresources, v1
-from minik8s.kubelet import hugepages
+from minik8s.api import pidlimit, podresources
+from minik8s.apimachinery import v1
+from minik8s.kubelet.cm import hugepages
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import effective_limits, limits
 from minik8s.kubelet.criapi import RuntimeServiceError

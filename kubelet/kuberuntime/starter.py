@@ -4,12 +4,10 @@ from collections.abc import Awaitable, Callable
 
 import orjson
 
+from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.endedby import EndedBy
-from minik8s.componentbase.formats.duration import format_seconds
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.componentbase.world import current_world
-from minik8s.kubelet import _unwanted, loglinks
+from minik8s.kubelet import loglinks, unwanted
 from minik8s.kubelet.container import failures, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.container.resources import limits
@@ -33,6 +31,8 @@ from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.volumes.ownership import has_one_id
+from minik8s.util.formats.duration import format_seconds
+from minik8s.util.world import current_world
 
 
 class ContainerStarter:
@@ -126,7 +126,7 @@ class ContainerStarter:
             message_file.chmod(0o666)
         try:
             with (
-                _unwanted.dropped_by(interruptible.check),
+                unwanted.dropped_by(interruptible.check),
                 tracehooks.span("CreateContainer", name, self._runtime.create_container, "client"),
             ):
                 container_id = await self._runtime.create_container(sandbox_id, config, sandbox_config)
@@ -140,7 +140,7 @@ class ContainerStarter:
         record_event("Normal", "Created", "Container created")
         try:
             with (
-                _unwanted.dropped_by(interruptible.check),
+                unwanted.dropped_by(interruptible.check),
                 tracehooks.span("StartContainer", name, self._runtime.start_container, "client"),
             ):
                 await self._runtime.start_container(container_id)

@@ -7,11 +7,9 @@ from pathlib import Path
 
 import orjson
 
+from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.endedby import EndedBy
-from minik8s.componentbase.host import trees
-from minik8s.componentbase.world import current_world
-from minik8s.kubelet import _endings, loglinks
+from minik8s.kubelet import endings, loglinks
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeService
@@ -22,6 +20,8 @@ from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.logfiles import rotated
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.probes.results import ProbeType
+from minik8s.util.host import trees
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +55,7 @@ class ContainerStopper:
             probe_grace = (container.get(kill.probe.field) or {}).get("terminationGracePeriodSeconds")
             grace = float(probe_grace) if probe_grace is not None else grace
         if kill.container.state is not ContainerState.EXITED:  # a hook also fails if the program ends first
-            _endings.record(self._layout, kill.container, _PROBES.get(kill.probe, ended_by))
+            endings.record(self._layout, kill.container, _PROBES.get(kill.probe, ended_by))
         await self._stop(pod, kill.container, grace, kill.message)
 
     async def stop_all(
@@ -75,7 +75,7 @@ class ContainerStopper:
         """
         failed_probes = {kill.container.id: kill.probe for kill in kills}
         for container in observed.running:
-            _endings.record(self._layout, container, _PROBES.get(failed_probes.get(container.id), ended_by))
+            endings.record(self._layout, container, _PROBES.get(failed_probes.get(container.id), ended_by))
         sidecars = [c["name"] for c in spec.init_containers(pod) if spec.is_sidecar(c)] if pod else []
         running_sidecars = [
             c for name in reversed(sidecars) for c in observed.running if labels.container_name(c) == name
@@ -95,7 +95,7 @@ class ContainerStopper:
     async def stop_briefly(self, pod: v1.Pod, observed: ObservedPod) -> None:
         """Stop every running container at once, with no preStop hook and the shortest time to handle its signal."""
         for container in observed.running:
-            _endings.record(self._layout, container, EndedBy.KUBELET)
+            endings.record(self._layout, container, EndedBy.KUBELET)
         await asyncio.gather(*(self._stop(pod, c, _MIN_AFTER_HOOK, with_hook=False) for c in observed.running))
 
     async def _stop(
@@ -208,7 +208,7 @@ async def remove_container(runtime: RuntimeService, cache: PLEG, layout: Layout,
 
 def _remove_files(layout: Layout, container: ContainerStatus) -> None:
     loglinks.remove(layout, container)
-    _endings.forget(layout, container)
+    endings.forget(layout, container)
     _remove_log(layout.log_of(container))
     attempt = labels.restart_count(container)
     name = labels.container_name(container)

@@ -8,16 +8,16 @@ from typing import cast
 
 import orjson
 
+from minik8s.api.poddefaults import default_pod, default_pod_level_resources
+from minik8s.api.podresources import qos_class
+from minik8s.api.staticpods import referenced_resource
+from minik8s.api.validation import objectmeta
+from minik8s.api.validation.pod_rules import validate_new_pod, validate_pod
 from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.poddefaults import default_pod, default_pod_level_resources
-from minik8s.apimachinery.podresources import qos_class
 from minik8s.apimachinery.resources import by_kind
 from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_yaml
-from minik8s.apimachinery.staticpods import referenced_resource
-from minik8s.apimachinery.validation import objectmeta
-from minik8s.apimachinery.validation.pod_rules import validate_new_pod, validate_pod
 
 HASH = "kubernetes.io/config.hash"
 SOURCE = "kubernetes.io/config.source"

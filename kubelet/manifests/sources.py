@@ -7,7 +7,7 @@ import stat
 from collections.abc import Iterable
 from pathlib import Path
 
-from minik8s.kubelet import _nodeview
+from minik8s.kubelet import nodeview
 
 log = logging.getLogger(__name__)
 
@@ -28,7 +28,7 @@ def from_path(path: Path) -> dict[str, bytes]:
 
 def from_mounts(path: str) -> dict[str, bytes]:
     """Return the manifests that the node's ``extraMounts`` put into ``path``, or into kubeadm's directory."""
-    files = _nodeview.mounted_files("/etc/kubernetes/manifests") | _nodeview.mounted_files(path)
+    files = nodeview.mounted_files("/etc/kubernetes/manifests") | nodeview.mounted_files(path)
     return _read_all(files[name] for name in sorted(files) if not name.startswith("."))
 
 
@@ -62,7 +62,7 @@ async def from_url(url: str, headers: Iterable[tuple[str, str]]) -> bytes:
     """Fetch a manifest. Raises Unreadable unless the response is a 200 with a non-empty body within the size limit."""
     import httpx  # takes 60 ms, so only when --manifest-url is set
 
-    from minik8s.componentbase.net import egress
+    from minik8s.net import egress
 
     text = bytearray()
     try:

@@ -14,7 +14,7 @@ from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import now_rfc3339
 from minik8s.componentbase import handlererrors
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler, key_of
-from minik8s.kubelet import _nodeview
+from minik8s.kubelet import nodeview
 from minik8s.kubelet.inotify import SETTLED, Watcher
 from minik8s.kubelet.manifests import sources
 from minik8s.kubelet.manifests.sources import Unreadable
@@ -139,7 +139,7 @@ class StaticPods:
 
     async def _follow_path(self) -> None:
         """Reread the manifest path whenever it changes, and periodically, until cancelled."""
-        path = _nodeview.find(self._options.pod_manifest_path)
+        path = nodeview.find(self._options.pod_manifest_path)
         previous = None
         while True:
             # Watch before reading, so that no change is missed.

@@ -5,6 +5,6 @@ podCIDR. The address is a /32 routed through the bridge's address, so all pod tr
 even to neighbours and to itself. Services therefore work with or without ``br_netfilter``.
 
 Read :mod:`.pods` (attaching sandboxes), :mod:`.ipam`, :mod:`.routes` (routes to other nodes, and masquerading),
-:mod:`.hostports`, :mod:`componentbase.linux.rtnetlink` and :mod:`.ipv6` (dual stack). :mod:`.cni` uses CNI plugins
+:mod:`.hostports`, :mod:`util.linux.rtnetlink` and :mod:`.ipv6` (dual stack). :mod:`.cni` uses CNI plugins
 instead.
 """

@@ -9,11 +9,11 @@ from pathlib import Path
 import orjson
 
 from minik8s.apimachinery.addresses import address as parsed
-from minik8s.componentbase.host import statefile
-from minik8s.componentbase.linux.conntrack import Conntrack
-from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.criapi import PortMapping
-from minik8s.kubelet.network import _restoration, iptables, sysctl
+from minik8s.kubelet.network import iptables, restoration, sysctl
+from minik8s.util.host import statefile
+from minik8s.util.linux.conntrack import Conntrack
+from minik8s.util.linux.rtnetlink import Rtnetlink
 
 logger = logging.getLogger(__name__)
 
@@ -79,7 +79,7 @@ class HostPorts:
         self._bridge = bridge
         self._mappings: dict[str, tuple[str, list[PortMapping]]] = {}
         self._hooked = False
-        self._canary = _restoration.Canary(_restoration.HOST_PORTS_TABLE, "PREROUTING", CHAIN)
+        self._canary = restoration.Canary(restoration.HOST_PORTS_TABLE, "PREROUTING", CHAIN)
         #: Maps a pod's IPv4 address to its IPv6 one. None unless the node is dual-stack.
         self.second: Callable[[str], str] | None = None
 

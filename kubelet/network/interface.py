@@ -10,7 +10,7 @@ from minik8s.kubelet.criapi import PodSandboxConfig
 class Plugins:
     """The directories of CNI configuration files and plugin binaries.
 
-    ``node_files`` and ``node_mounts`` are the files that the plugins see (:func:`kubelet.cnifiles.enter`), if the node
+    ``node_files`` and ``node_mounts`` are the files that the plugins see (:func:`kubelet.network.cnifiles.enter`), if the node
     shares its machine.
     """
 

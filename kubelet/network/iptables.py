@@ -7,8 +7,8 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
-from minik8s.componentbase.host import programs
-from minik8s.componentbase.linux import xtables
+from minik8s.util.host import programs
+from minik8s.util.linux import xtables
 
 log = logging.getLogger(__name__)
 

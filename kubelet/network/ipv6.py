@@ -9,9 +9,9 @@ with link-local addresses, and spoof neighbour discovery.
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_interface
 from typing import ClassVar
 
-from minik8s.componentbase.linux.rtnetlink import Address, Link, Route, Rtnetlink
 from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network import iptables, sysctl
+from minik8s.util.linux.rtnetlink import Address, Link, Route, Rtnetlink
 
 _DEFAULT_ROUTE = IPv6Network("::/0")
 _BOOT_PROTOCOL = 3

@@ -1,6 +1,6 @@
 """Masquerades pod traffic that leaves the cluster; pod-to-pod traffic keeps its source address."""
 
-from minik8s.kubelet.network import _restoration, iptables
+from minik8s.kubelet.network import iptables, restoration
 
 CHAIN = "MK8S-MASQ"
 
@@ -22,7 +22,7 @@ class Masquerade:
         self._version = version
         self._written: list[str] | None = None
         self._hooked = False
-        self._canary = _restoration.Canary(_restoration.MASQUERADE_TABLE, "POSTROUTING", CHAIN, version)
+        self._canary = restoration.Canary(restoration.MASQUERADE_TABLE, "POSTROUTING", CHAIN, version)
 
     async def sync(self, pod_cidr: str, exempt: list[str]) -> None:
         """Masquerade traffic from ``pod_cidr`` to all but the ``exempt`` networks. Without iptables, use nftables."""

@@ -2,7 +2,7 @@
 
 import socket
 
-from minik8s.componentbase.linux.netns import entered
+from minik8s.util.linux.netns import entered
 
 __all__ = ["entered", "tcp_socket"]
 

@@ -4,10 +4,10 @@ import contextlib
 from ipaddress import ip_network
 
 from minik8s.apimachinery.addresses import address
-from minik8s.componentbase.linux import nftables as nft
 from minik8s.kubelet.criapi import PortMapping
-from minik8s.kubelet.network._restoration import HOST_PORTS_TABLE, MASQUERADE_TABLE
 from minik8s.kubelet.network.iptables import IptablesError
+from minik8s.kubelet.network.restoration import HOST_PORTS_TABLE, MASQUERADE_TABLE
+from minik8s.util.linux import nftables as nft
 
 _SPOOFING_TABLE = "mk8s-spoofing"
 _LOOPBACK = "127.0.0.0/8"

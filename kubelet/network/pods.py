@@ -15,14 +15,14 @@ from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from pathlib import Path
 
 from minik8s.apimachinery.addresses import by_family
-from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route, Rtnetlink
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.kubelet.criapi import PodSandboxConfig, PortMapping, RuntimeServiceError
-from minik8s.kubelet.network import _restoration, hostports, sysctl
+from minik8s.kubelet.network import hostports, restoration, sysctl
 from minik8s.kubelet.network.ipam import AddressesExhausted, Ipam
 from minik8s.kubelet.network.ipv6 import IPv6Addresses
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.routes import PROTOCOL
+from minik8s.util.linux.rtnetlink import BOOT, Link, Route, Rtnetlink
 
 logger = logging.getLogger(__name__)
 
@@ -98,7 +98,7 @@ class PodNetwork:
             self._ipam = ipam
             self._pod_cidr = pod_cidr
         logger.info("pod network on %s: %s, mtu %d", BRIDGE, pod_cidr, self._mtu)
-        _restoration.networks.add(self)
+        restoration.networks.add(self)
 
     async def restore_rules(self) -> None:
         """Write the rules of hostPorts again if they are gone."""
@@ -233,7 +233,7 @@ class PodNetwork:
                 await self.detach(owner)
 
     def close(self) -> None:
-        _restoration.networks.discard(self)
+        restoration.networks.discard(self)
         if self._netlink is not None:
             self._netlink.close()
             self._netlink = None

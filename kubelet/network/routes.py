@@ -6,10 +6,11 @@
 import logging
 from ipaddress import ip_network
 
-from minik8s.apimachinery import podnetworks, v1
+from minik8s.api import podnetworks
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.addresses import address, by_family
-from minik8s.componentbase.linux.rtnetlink import Address, Network, Route, Rtnetlink
 from minik8s.kubelet.network.masquerade import Masquerade
+from minik8s.util.linux.rtnetlink import Address, Network, Route, Rtnetlink
 
 logger = logging.getLogger(__name__)
 

@@ -7,14 +7,15 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from minik8s.apimachinery import hollow, v1
+from minik8s.api import hollow
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.release import BUILD
-from minik8s.componentbase import wait
 from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import ApiError, Client, Config, Informer, ResourceClient, TransportError
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.kubelet.network import _restoration, routes
+from minik8s.kubelet.network import restoration, routes
 from minik8s.kubelet.network.iptables import IptablesError
+from minik8s.util import wait
 
 log = logging.getLogger(__name__)
 
@@ -88,7 +89,7 @@ class RouteSyncer:
                 await routes.sync(
                     known, node_name=self._node_name, cluster_cidr=self._cluster_cidr, prune=nodes.has_synced
                 )
-                for network in list(_restoration.networks):
+                for network in list(restoration.networks):
                     await network.restore_rules()
             except OSError as error:
                 log.error("cannot sync routes to other nodes: %s", error)

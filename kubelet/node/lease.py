@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import now_micro
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.retrylog import RetryLog
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
+from minik8s.util.backoff import Backoff
+from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
 

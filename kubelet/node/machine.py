@@ -7,7 +7,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import MappingProxyType
 
-from minik8s.kubelet import _nodeview, hugepages
+from minik8s.kubelet import nodeview
+from minik8s.kubelet.cm import hugepages
 from minik8s.kubelet.thresholds import Observations
 
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
@@ -67,7 +68,7 @@ def _read_first(*paths: str) -> str:
     """Return the stripped content of the first readable file, or ""."""
     for path in paths:
         try:
-            return _nodeview.find(path).read_text().strip()
+            return nodeview.find(path).read_text().strip()
         except OSError:
             continue
     return ""

@@ -8,11 +8,9 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection
 
-from minik8s.apimachinery import podnetworks, v1, volumes
+from minik8s.api import podnetworks, volumes
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject, annotations, labels, now_rfc3339
-from minik8s.componentbase import wait
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.retrylog import RetryLog, describe
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeService, RuntimeServiceError
@@ -20,6 +18,9 @@ from minik8s.kubelet.node import status
 from minik8s.kubelet.node.machine import MachineInfo
 from minik8s.kubelet.node.state import NodeState
 from minik8s.kubelet.options import Options
+from minik8s.util import wait
+from minik8s.util.backoff import Backoff
+from minik8s.util.retrylog import RetryLog, describe
 
 log = logging.getLogger(__name__)
 

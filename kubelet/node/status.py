@@ -6,11 +6,12 @@ Upstream: ``pkg/kubelet/nodestatus``.
 from collections.abc import Collection
 from typing import Any
 
+from minik8s.api.resourcequota import is_extended
 from minik8s.apimachinery import quantity, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.release import BUILD
-from minik8s.apimachinery.resourcequota import is_extended
-from minik8s.kubelet import hugepages, thresholds
+from minik8s.kubelet import thresholds
+from minik8s.kubelet.cm import hugepages
 from minik8s.kubelet.criapi import RuntimeFeatures
 from minik8s.kubelet.kuberuntime.runtimeclass import HANDLERS
 from minik8s.kubelet.node.machine import MachineInfo

@@ -10,9 +10,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
-from minik8s.apimachinery.endedby import EndedBy
-from minik8s.componentbase.retrylog import RetryLog
-from minik8s.kubelet import _endings
+from minik8s.api.endedby import EndedBy
+from minik8s.kubelet import endings
 from minik8s.kubelet.container.labels import pod_uid
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import (
@@ -27,6 +26,7 @@ from minik8s.kubelet.criapi import (
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.pleg import termination
+from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
 
@@ -137,7 +137,7 @@ class PLEG:
         previous = self._containers.get(container_id)
         if previous is not None and _STATE_ORDER[status.state] < _STATE_ORDER[previous.state]:
             return  # a stale response: container states never go backwards
-        if _endings.was_oom_killed(self._layout, status):
+        if endings.was_oom_killed(self._layout, status):
             status.reason = "OOMKilled"
         if status.state is ContainerState.EXITED and (previous is None or previous.state is not ContainerState.EXITED):
             if self._layout.on_disk:
@@ -147,7 +147,7 @@ class PLEG:
             status.message = previous.message
             status.ended_by = previous.ended_by
         elif previous is None and status.state is ContainerState.RUNNING:
-            _endings.forget(self._layout, status)  # it may have outlived an earlier kubelet's attempt to stop it
+            endings.forget(self._layout, status)  # it may have outlived an earlier kubelet's attempt to stop it
         self._containers[container_id] = status
         self._ids.setdefault(pod_uid(status), set()).add(container_id)
         if previous is None or previous.state is not status.state:
@@ -159,7 +159,7 @@ class PLEG:
         If the kubelet did not, it was the program, unless the sandbox has ended too. That is recorded now, because the
         sandbox may stop later for other reasons.
         """
-        if recorded := _endings.read(self._layout, container):
+        if recorded := endings.read(self._layout, container):
             return recorded
         sandbox = self._sandboxes.get(container.pod_sandbox_id)
         if sandbox is None or container.exit_code > _LAST_OWN_EXIT_CODE:  # the sandbox's event may still be on its way
@@ -169,7 +169,7 @@ class PLEG:
                 sandbox = None
         has_sandbox = sandbox is not None and sandbox.state is SandboxState.READY
         ended_by = EndedBy.PROGRAM if has_sandbox or container.reason == "OOMKilled" else EndedBy.NODE
-        _endings.record(self._layout, container, ended_by)
+        endings.record(self._layout, container, ended_by)
         return ended_by
 
     def forget_container(self, id: str) -> None:

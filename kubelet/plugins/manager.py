@@ -6,10 +6,10 @@ import stat
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from minik8s.componentbase.backoff import Backoff
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet.inotify import GROWING, SETTLED, Watcher
 from minik8s.kubelet.plugins.handler import PluginError, PluginHandler
+from minik8s.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 

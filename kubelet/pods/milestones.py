@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 
 from minik8s.apimachinery import meta, v1
 from minik8s.componentbase.tracing.spans import Span
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 if TYPE_CHECKING:
     from minik8s.componentbase.tracing.tracehooks import OpenSpan

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 
 from minik8s.apimachinery import meta, v1
-from minik8s.kubelet import _endings
+from minik8s.kubelet import endings
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
@@ -93,7 +93,7 @@ class StatusReporter:
             if phase != reported["phase"]:  # these explain the terminal phase
                 sent.pop("reason", None)
                 sent.pop("message", None)
-            if not terminating and (annotations := _endings.annotations(pod, observed, self._runtime)):
+            if not terminating and (annotations := endings.annotations(pod, observed, self._runtime)):
                 self._status_manager.annotate(uid, annotations)
             self._status_manager.set(pod, sent)
         return reported

@@ -22,9 +22,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta, v1
-from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, TransportError, failureevents
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.failures import Failure
@@ -41,6 +39,8 @@ from minik8s.kubelet.probes.manager import ProbeManager
 from minik8s.kubelet.resize.resizer import Resizer
 from minik8s.kubelet.status.termination import is_initialized
 from minik8s.kubelet.volumes.manager import VolumeFailure
+from minik8s.util.backoff import Backoff
+from minik8s.util.world import current_world
 
 if TYPE_CHECKING:
     from minik8s.kubelet.pods.milestones import Milestones
@@ -65,7 +65,7 @@ class PodWorker:
     Call ``update(pod)`` with each new version, ``deleted()`` when it is gone from the API, and ``wake()`` for any
     other change. ``on_gone`` runs once the pod is fully cleaned up. With ``resync`` false, a pod that needs nothing
     is not synced periodically and has no timer. ``wait_for_policies`` is the node's
-    :meth:`minik8s.kubelet.policywait.PolicyWait.wait`.
+    :meth:`minik8s.kubelet.pods.policywait.PolicyWait.wait`.
     """
 
     def __init__(

@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.release import MINOR
-from minik8s.componentbase.net.httpstream import HttpError
-from minik8s.componentbase.world import current_world
 from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
-from minik8s.kubelet.probes import _path, http
+from minik8s.kubelet.probes import http, path
+from minik8s.net.httpstream import HttpError
+from minik8s.util.world import current_world
 
 _USER_AGENT = f"kube-probe/1.{MINOR}"
 _MAX_OUTPUT = 10 * 1024
@@ -86,10 +86,10 @@ def http_target(
     for name in ("Accept", "User-Agent"):
         if not headers[name].partition(http.VALUE_SEPARATOR)[0]:
             del headers[name]  # an empty value suppresses the header
-    path = _path.parse(action.get("path") or "/")
-    if path.authorization:
-        headers.setdefault("Authorization", path.authorization)
-    return f"{scheme}://{authority}{path.target}", headers
+    parsed = path.parse(action.get("path") or "/")
+    if parsed.authorization:
+        headers.setdefault("Authorization", parsed.authorization)
+    return f"{scheme}://{authority}{parsed.target}", headers
 
 
 async def http_get(action: ReadOnlyObject, container: v1.Container, pod_ip: str, timeout: float) -> ProbeResult:

@@ -7,8 +7,8 @@ import ssl
 from dataclasses import dataclass
 from urllib.parse import quote, unquote_to_bytes, urljoin, urlsplit
 
-from minik8s.componentbase.net import httpstream
-from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedResponse
+from minik8s.net import httpstream
+from minik8s.net.httpstream import HttpError, Location, StreamedResponse
 
 MAX_BODY = 10 * 1024  # upstream's limit
 #: Separates the values of a header that is sent several times. No valid value contains it.

@@ -23,7 +23,6 @@ import math
 from collections.abc import Callable, Iterator
 
 from minik8s.apimachinery import v1
-from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.expansion import SizeBudget, expand
 from minik8s.kubelet.container.failures import ContainerFailure
@@ -33,6 +32,7 @@ from minik8s.kubelet.probes import handlers
 from minik8s.kubelet.probes.handlers import HandlerError, ProbeResult
 from minik8s.kubelet.probes.metrics import ProbeMetrics
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
+from minik8s.util.world import current_world
 
 RecordProbeEvent = Callable[[v1.Pod, v1.Container, str, str, str], None]  # (pod, container, type, reason, message)
 

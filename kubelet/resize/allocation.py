@@ -10,12 +10,12 @@ from pathlib import Path
 import orjson
 
 from minik8s.apimachinery import v1
-from minik8s.componentbase.host import statefile
 from minik8s.kubelet.container.labels import RESOURCES, container_name
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import ContainerStatus
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.resize.plan import Resources, resources_of
+from minik8s.util.host import statefile
 
 log = logging.getLogger(__name__)
 

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 
 import orjson
 
+from minik8s.api.podresources import whole
 from minik8s.apimachinery import meta, quantity, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.apimachinery.podresources import whole
 from minik8s.kubelet import admission
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import pod_requests

@@ -9,10 +9,10 @@ import logging
 from collections.abc import Mapping
 from typing import Any
 
-from minik8s.componentbase.x509.certificate import CertificateError
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.delegatedauth import DelegatingAuthenticator, DelegatingAuthorizer
 from minik8s.kubeclient.delegatedauth import User as User
+from minik8s.net.x509.certificate import CertificateError
 
 log = logging.getLogger(__name__)
 _VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}

@@ -5,8 +5,8 @@ from typing import Any
 
 import uvicorn
 
-from minik8s.componentbase.net import connection
 from minik8s.componentbase.options import TlsOptions
+from minik8s.componentbase.serving import connection
 
 Subject = dict[str, list[str]]
 

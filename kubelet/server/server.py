@@ -18,21 +18,21 @@ from starlette.routing import Route
 
 from minik8s.apimachinery import v1
 from minik8s.componentbase import liveness
-from minik8s.componentbase.auth.tlsfiles import key_pair
 from minik8s.componentbase.health import HealthServer
-from minik8s.componentbase.net import relay
-from minik8s.componentbase.net.connection import listen
+from minik8s.componentbase.serving.connection import listen
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
-from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container.spec import container_statuses
 from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.server import connection, localvolumes, nodelogs, stats, streams
-from minik8s.kubelet.server._images import ArchiveLoader
 from minik8s.kubelet.server.auth import AuthFilter, Denied
 from minik8s.kubelet.server.host import Host
+from minik8s.kubelet.server.images import ArchiveLoader
 from minik8s.kubelet.server.logs import BadOptions, LogOptions
 from minik8s.kubelet.server.logs import read as read_log
 from minik8s.kubelet.server.lookup import RequestError, find, not_found, running_container
+from minik8s.net import relay
+from minik8s.net.tls.tlsfiles import key_pair
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 
@@ -167,9 +167,9 @@ class KubeletServer:
         return _json({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": items})
 
     async def _sockets(self, request: Request) -> Response:
-        from minik8s.kubelet.server import _sockets
+        from minik8s.kubelet.server import sockets
 
-        return await _sockets.answer(self._kubelet, request)
+        return await sockets.answer(self._kubelet, request)
 
     async def _image_archive(self, request: Request) -> Response:
         self._archives = self._archives or ArchiveLoader(self._kubelet.options)

@@ -15,14 +15,14 @@ import orjson
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
-from minik8s.apimachinery.volumes import claims_of
-from minik8s.componentbase.ratesampler import RateSampler
+from minik8s.api.volumes import claims_of
 from minik8s.kubelet.criapi import ContainerState, RuntimeServiceError
 from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.stats import sample
 from minik8s.kubelet.stats.summary import Running, log_bytes
 from minik8s.kubelet.stats.summary import summary as build_summary
+from minik8s.util.ratesampler import RateSampler
 
 if TYPE_CHECKING:
     from minik8s.kubelet.server.host import Host

@@ -11,15 +11,15 @@ import orjson
 from starlette.requests import Request
 from starlette.responses import Response
 
-from minik8s.componentbase.net import relay
-from minik8s.componentbase.net.httprequest import encode_response_head
-from minik8s.componentbase.net.websocket import WebSocket, handshake
 from minik8s.kubelet.criapi import ExecSession, RuntimeServiceError
 from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.lookup import RequestError, find, running_container
 from minik8s.kubelet.spdy.connection import SpdyConnection
 from minik8s.kubelet.streaming import portforward, remotecommand
 from minik8s.kubelet.streaming.remotecommand import SpdyStreams, StreamOptions, WebSocketStreams
+from minik8s.net import relay
+from minik8s.net.httprequest import encode_response_head
+from minik8s.net.websocket import WebSocket, handshake
 
 log = logging.getLogger(__name__)
 

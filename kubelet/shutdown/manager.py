@@ -7,8 +7,6 @@ from contextlib import closing
 from functools import partial
 
 from minik8s.apimachinery import v1
-from minik8s.componentbase import wait
-from minik8s.componentbase.backoff import Backoff
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.pleg.cache import PLEG
@@ -16,6 +14,8 @@ from minik8s.kubelet.pods.podworkers import PodWorkers
 from minik8s.kubelet.shutdown.logind import ERRORS, Logind
 from minik8s.kubelet.shutdown.phases import Periods, phases
 from minik8s.kubelet.status.manager import StatusManager
+from minik8s.util import wait
+from minik8s.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 

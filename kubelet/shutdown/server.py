@@ -20,12 +20,9 @@ from pathlib import Path
 
 import orjson
 
+from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import meta
-from minik8s.apimachinery.endedby import EndedBy
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import statefile
-from minik8s.componentbase.world import current_world
-from minik8s.kubelet import _unixsocket
+from minik8s.kubelet import unixsocket
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
@@ -33,6 +30,9 @@ from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.podworkers import PodWorkers
 from minik8s.kubelet.shutdown.phases import CRITICAL
 from minik8s.kubelet.status.manager import StatusManager
+from minik8s.util import wait
+from minik8s.util.host import statefile
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 
@@ -76,7 +76,7 @@ class ShutdownServer:
         """Serve until cancelled. Raises ConnectionAbortedError if the client leaves after the pods were stopped."""
         with socket.socket(socket.AF_UNIX) as listener:
             try:
-                _unixsocket.listen(listener, path)
+                unixsocket.listen(listener, path)
             except OSError as error:
                 log.error("cannot listen on %s: %s; mk8s down will kill pods without SIGTERM", path, error.strerror)
                 await asyncio.Event().wait()

@@ -10,7 +10,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from minik8s.componentbase.linux import cgroups
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid
 from minik8s.kubelet.criapi import ContainerStats, ContainerStatus, ProcessLookup, RuntimeServiceError
 from minik8s.kubelet.node.machine import MachineInfo
@@ -18,6 +17,7 @@ from minik8s.kubelet.stats import filesystems, kernel
 from minik8s.kubelet.stats.kernel import Values
 from minik8s.kubelet.stats.sample import Sample
 from minik8s.kubelet.stats.scrape import Family, Scrape
+from minik8s.util.linux import cgroups
 
 log = logging.getLogger(__name__)
 

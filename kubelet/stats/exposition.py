@@ -9,7 +9,6 @@ from collections.abc import Iterable, Mapping
 from prometheus_client import generate_latest
 
 from minik8s.apimachinery.release import BUILD_INFO
-from minik8s.componentbase.histogram import Histogram
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid
 from minik8s.kubelet.criapi import ContainerStatus
 from minik8s.kubelet.metrics import Operations
@@ -19,6 +18,7 @@ from minik8s.kubelet.stats.filesystems import FsStats
 from minik8s.kubelet.stats.sample import Sample
 from minik8s.kubelet.stats.scrape import Family as Family
 from minik8s.kubelet.stats.scrape import Scrape
+from minik8s.util.histogram import Histogram
 
 _CPU = "Cumulative cpu time consumed by the {} in core-seconds"
 _MEMORY = "Current working set of the {} in bytes"

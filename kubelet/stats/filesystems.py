@@ -11,9 +11,9 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import NamedTuple
 
-from minik8s.componentbase.host import du
-from minik8s.componentbase.world import current_world
 from minik8s.kubelet.stats import kernel
+from minik8s.util.host import du
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 

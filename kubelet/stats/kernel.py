@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from minik8s.componentbase.linux.cgroups import Hierarchies
+from minik8s.util.linux.cgroups import Hierarchies
 
 #: (metric name, the value of its own label such as ``device``, or "") -> value.
 Values = dict[tuple[str, str], float]

@@ -1,6 +1,7 @@
 """Derives the kubelet's pod conditions from the rest of the status. Upstream: ``pkg/kubelet/status/generate.go``."""
 
-from minik8s.apimachinery import meta, restarts, v1
+from minik8s.api import restarts
+from minik8s.apimachinery import meta, v1
 from minik8s.kubelet.container import restartall, spec
 from minik8s.kubelet.status.termination import NEVER_STARTED
 

@@ -8,11 +8,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from minik8s.componentbase.net import relay
-from minik8s.componentbase.net.httpstream import until_one_ends
-from minik8s.componentbase.net.websocket import WebSocket, WebSocketError
 from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
+from minik8s.net import relay
+from minik8s.net.httpstream import until_one_ends
+from minik8s.net.websocket import WebSocket, WebSocketError
 
 log = logging.getLogger(__name__)
 

@@ -13,9 +13,9 @@ from typing import Any, Protocol
 
 import orjson
 
-from minik8s.componentbase.net.websocket import WebSocket, WebSocketError
 from minik8s.kubelet.criapi import ExecSession, RuntimeServiceError
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
+from minik8s.net.websocket import WebSocket, WebSocketError
 
 log = logging.getLogger(__name__)
 

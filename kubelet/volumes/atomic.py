@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from minik8s.componentbase.host import trees
+from minik8s.util.host import trees
 
 _DATA = "..data"
 _NEW_DATA = "..data_tmp"

@@ -6,8 +6,8 @@ from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubeclient import Client
 from minik8s.kubelet.events import RecordEvent
-from minik8s.kubelet.volumes._podcertificates import Credentials, PodCertificateManager
-from minik8s.kubelet.volumes._trustbundles import ClusterTrustBundleManager
+from minik8s.kubelet.volumes.podcertificates import Credentials, PodCertificateManager
+from minik8s.kubelet.volumes.trustbundles import ClusterTrustBundleManager
 
 
 class CertificateProjections:

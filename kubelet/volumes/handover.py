@@ -15,11 +15,11 @@ from typing import TypedDict
 import orjson
 
 from minik8s.apimachinery import v1
-from minik8s.componentbase.host import statefile
 from minik8s.kubelet.cri.shim import paths
 from minik8s.kubelet.criapi import ContainerUser, Mount
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes.ownership import may_assign
+from minik8s.util.host import statefile
 
 log = logging.getLogger(__name__)
 

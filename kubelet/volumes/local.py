@@ -6,7 +6,7 @@ import stat
 from pathlib import Path
 
 from minik8s.apimachinery import names
-from minik8s.componentbase.host import trees
+from minik8s.util.host import trees
 
 
 class NotAVolume(ValueError):

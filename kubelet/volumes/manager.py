@@ -1,6 +1,6 @@
 """Sets up a pod's volumes before its containers start, refreshes them while they run, and tears them down.
 
-A volume in use is set up once, and the pod waits for that. :mod:`.._volumestate` records it. From then on its contents
+A volume in use is set up once, and the pod waits for that. :mod:`..volumestate` records it. From then on its contents
 are only refreshed, and if that fails, the volume keeps its files and the pod runs on.
 """
 
@@ -20,33 +20,33 @@ from urllib.parse import quote
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import ApiError, TransportError
-from minik8s.kubelet._containerized import on_host
-from minik8s.kubelet._volumestate import MountedVolume, held_by_sandbox
-from minik8s.kubelet._volumeusage import volumes_in_use
 from minik8s.kubelet.container.expansion import expand, referenced
 from minik8s.kubelet.container.failures import ContainerFailure, config_error
 from minik8s.kubelet.container.mounts import is_recursive_read_only, propagation
 from minik8s.kubelet.container.security import fs_group
+from minik8s.kubelet.containerized import on_host
 from minik8s.kubelet.criapi import Device, Mount
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.volumes import (
-    _emptydir,
-    _memory,
-    _nested,
-    _secrets,
     atomic,
+    emptydir,
     envfile,
     hostpath,
+    memory,
     mounting,
+    nested,
     payload,
+    secrets,
     subpath,
 )
-from minik8s.kubelet.volumes._nested import Backing, Planned
+from minik8s.kubelet.volumes.nested import Backing, Planned
 from minik8s.kubelet.volumes.ownership import has_one_id, may_assign
 from minik8s.kubelet.volumes.payload import DEFAULT_MODE, VolumeError
 from minik8s.kubelet.volumes.pvc import ClaimError, ClaimVolumes, NodeAffinityError
 from minik8s.kubelet.volumes.tokens import TokenManager
+from minik8s.kubelet.volumes.volumestate import MountedVolume, held_by_sandbox
+from minik8s.kubelet.volumes.volumeusage import volumes_in_use
 
 if TYPE_CHECKING:
     from minik8s.kubelet.volumes.certificates import CertificateProjections
@@ -119,7 +119,7 @@ class VolumeManager:
 
     def keep_secrets_in_memory(self, runtime_endpoint: str) -> None:
         """Make new secret, projected and downward API volumes tmpfs mounts, if this running runtime can see them."""
-        self._secrets_in_memory = _secrets.runtime_sees_mounts(runtime_endpoint)
+        self._secrets_in_memory = secrets.runtime_sees_mounts(runtime_endpoint)
         if not self._secrets_in_memory:
             log.warning("secret volumes stay on the disk: the runtime is not in the kubelet's mount namespace")
 
@@ -187,7 +187,7 @@ class VolumeManager:
         elif "emptyDir" in volume:
             may_mount = self._root or self._secrets_in_memory
             source = volume["emptyDir"] or {}
-            _emptydir.set_up(self.path(pod, volume), pod, source, self._allocatable, may_mount=may_mount)
+            emptydir.set_up(self.path(pod, volume), pod, source, self._allocatable, may_mount=may_mount)
         elif _is_external(volume):
             await self.claims.set_up(pod, volume)
         elif "image" in volume:
@@ -230,7 +230,7 @@ class VolumeManager:
         path = self.path(pod, volume)
         path.mkdir(parents=True, exist_ok=True)
         if self._secrets_in_memory and "configMap" not in volume:
-            _secrets.mount(path, pod, _memory.tmpfs_size(pod, {}, self._allocatable))
+            secrets.mount(path, pod, memory.tmpfs_size(pod, {}, self._allocatable))
         # The modes of upstream's emptyDir and tmpfs. Containers mount it read-only.
         path.chmod(0o777 if "configMap" in volume else 0o1777)
         group = fs_group(pod)
@@ -314,7 +314,7 @@ class VolumeManager:
         covers = self._layout.pod(pod["metadata"]["uid"]) / "covers" / container["name"]
         files = [container.get("terminationMessagePath") or "/dev/termination-log"]
         try:
-            return _nested.prepare(planned, files, lambda target: covers / quote(str(target), safe=""))
+            return nested.prepare(planned, files, lambda target: covers / quote(str(target), safe=""))
         except OSError as error:
             raise config_error(f'cannot create a mount point for container "{container["name"]}": {error}') from None
 

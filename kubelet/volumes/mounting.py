@@ -7,8 +7,8 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from minik8s.componentbase.host import trees
-from minik8s.componentbase.linux import syscalls
+from minik8s.util.host import trees
+from minik8s.util.linux import syscalls
 
 log = logging.getLogger(__name__)
 

@@ -7,8 +7,8 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from minik8s.componentbase.linux import syscalls
-from minik8s.kubelet._containerized import on_host
+from minik8s.kubelet.containerized import on_host
+from minik8s.util.linux import syscalls
 
 #: Each restriction with the option that lifts it.
 _OPPOSITES = {"ro": "rw", "nosuid": "suid", "nodev": "dev", "noexec": "exec", "nosymfollow": "symfollow"}

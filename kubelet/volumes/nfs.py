@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.componentbase.host import programs
 from minik8s.kubelet.volumes import mounting
 from minik8s.kubelet.volumes.payload import VolumeError
+from minik8s.util.host import programs
 
 #: The mount timeout; the pod's next sync retries.
 _SECONDS = 120.0

@@ -8,8 +8,8 @@ import posixpath
 from collections.abc import Sequence
 from pathlib import Path
 
-from minik8s.kubelet import cnifiles
 from minik8s.kubelet.layout import PUBLIC_LOGS, PUBLIC_ROOT, Layout
+from minik8s.kubelet.network import cnifiles
 from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount, normalize
 
 log = logging.getLogger(__name__)

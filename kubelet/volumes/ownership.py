@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Literal
 
 from minik8s.apimachinery import v1
-from minik8s.componentbase.host import system
-from minik8s.kubelet._containerized import on_host
+from minik8s.kubelet.containerized import on_host
 from minik8s.kubelet.cri.shim import paths
 from minik8s.kubelet.volumes.payload import VolumeError
+from minik8s.util.host import system
 
 log = logging.getLogger(__name__)
 

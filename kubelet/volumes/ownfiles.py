@@ -15,14 +15,14 @@ import posixpath
 from collections.abc import Sequence
 from pathlib import Path
 
-from minik8s.componentbase.host import installation, system
-from minik8s.kubelet import cnifiles
-from minik8s.kubelet._containerized import desktop, is_enabled, on_host
+from minik8s.kubelet.containerized import desktop, is_enabled, on_host
 from minik8s.kubelet.images.host import PROGRAMS
 from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.network import cnifiles
 from minik8s.kubelet.volumes.hostpath import NodeMount, normalize
 from minik8s.kubelet.volumes.nodefiles import CREATING_TYPES, NodeFiles
 from minik8s.kubelet.volumes.payload import VolumeError
+from minik8s.util.host import installation, system
 
 _KERNEL = tuple(NodeMount(path, path) for path in ("/proc", "/sys", "/dev"))
 _SYSTEM = tuple(f"/{name}" for name in (*PROGRAMS, "etc") if "/" not in name)

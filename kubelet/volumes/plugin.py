@@ -8,7 +8,7 @@ from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 
 class VolumePlugin(Protocol):
-    """Mounts the volumes of external drivers. :class:`kubelet.csi.plugin.CSIPlugin` documents the methods."""
+    """Mounts the volumes of external drivers. :class:`kubelet.volumes.csi.plugin.CSIPlugin` documents the methods."""
 
     async def set_up(
         self,

@@ -10,11 +10,11 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
-from minik8s.componentbase.linux import netns, syscalls
-from minik8s.componentbase.linux.privileges import has_root
-from minik8s.kubelet import _containerized
+from minik8s.kubelet import containerized
 from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.criapi import Mount
+from minik8s.util.linux import netns, syscalls
+from minik8s.util.linux.privileges import has_root
 
 
 def limit(mount: Mount, *, is_native: bool) -> Mount:
@@ -23,12 +23,12 @@ def limit(mount: Mount, *, is_native: bool) -> Mount:
     if mount.propagation == "PRIVATE" or mount.image or (is_native and not is_bidirectional):
         return mount
     refusal = f"mountPropagation: Bidirectional is not possible for {mount.container_path}"
-    if is_bidirectional and not has_root() and not _containerized.is_enabled():
+    if is_bidirectional and not has_root() and not containerized.is_enabled():
         if netns.can_configure():
             _share_in_own_namespace(mount.host_path, refusal)
         elif is_native:
             raise config_error(f"{refusal}: this cluster has no namespaces of its own (see: mk8s doctor)")
-    with _containerized.on_host():
+    with containerized.on_host():
         limited = possible(mount, _mountinfo())
     if is_bidirectional and limited.propagation != mount.propagation:
         remedy = "run `sudo mount --make-rshared /` on the node's machine"

@@ -7,21 +7,22 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from minik8s._strconv import parse_int64
-from minik8s.apimachinery import meta, v1, volumes
+from minik8s.api import volumes
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import ApiError, Client, TransportError
-from minik8s.kubelet._containerized import on_host
-from minik8s.kubelet._volumestate import held_by_sandbox
 from minik8s.kubelet.container import spec as podspec
 from minik8s.kubelet.container.security import fs_group
+from minik8s.kubelet.containerized import on_host
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.layout import Layout
-from minik8s.kubelet.volumes import _secrets, hostpath, mounting, mountoptions, nfs, ownership
+from minik8s.kubelet.volumes import hostpath, mounting, mountoptions, nfs, ownership, secrets
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.local import LocalVolumes
 from minik8s.kubelet.volumes.payload import VolumeError
 from minik8s.kubelet.volumes.plugin import VolumePlugin
+from minik8s.kubelet.volumes.volumestate import held_by_sandbox
+from minik8s.util.strconv import parse_int64
 
 _PROTECTION = "kubernetes.io/pvc-protection"
 _LOCAL_PROVISIONER = "minik8s.io/local"
@@ -184,7 +185,7 @@ class ClaimVolumes:
     def _bind(self, path: Path, target: Path, restrictions: set[str]) -> None:
         refusal = f"the mountOptions {','.join(sorted(restrictions))} cannot be applied"
         remedy = "remove them, or run the cluster as root"
-        if not _secrets.runtime_sees_mounts(self._runtime):
+        if not secrets.runtime_sees_mounts(self._runtime):
             raise VolumeError(f"{refusal}: the runtime does not see the kubelet's mounts; {remedy}")
         try:
             mountoptions.bind(path, target, restrictions)

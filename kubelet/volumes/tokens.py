@@ -7,9 +7,9 @@ import logging
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject, parse_time
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import Client
+from minik8s.util.backoff import Backoff
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 

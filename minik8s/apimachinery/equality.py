@@ -11,7 +11,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery import quantity
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 if TYPE_CHECKING:
     from minik8s.apimachinery.schema.definitions import Field, Schema

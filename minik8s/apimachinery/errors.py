@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from minik8s.apimachinery.resources import Resource
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 
 class StatusError(Exception):

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from minik8s.apimachinery import v1
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 #: Any API object, as plain JSON, so that a round trip loses no field.
 Object = dict[str, Any]

@@ -5,7 +5,7 @@ Each function returns a list of upstream's error messages, empty if the value is
 
 import re
 
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 #: Maximum lengths.
 _MAX_LABEL = 63

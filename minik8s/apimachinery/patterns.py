@@ -6,7 +6,7 @@ Matching takes linear time, so untrusted patterns are safe. The library is impor
 from collections.abc import Callable
 from functools import lru_cache
 
-from minik8s.componentbase import optional
+from minik8s.util import optional
 
 #: Larger programs use a plain search, which is slower but never runs out of memory. Real patterns are far smaller.
 _LARGE_PROGRAM = 10_000

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from minik8s.apimachinery.definition import Definition
-from minik8s.componentbase.world import World, current_world
+from minik8s.util.world import World, current_world
 
 STANDARD_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 

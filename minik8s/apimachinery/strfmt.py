@@ -9,7 +9,7 @@ from datetime import date
 from ipaddress import ip_address
 
 from minik8s.apimachinery.patterns import matcher
-from minik8s.componentbase.formats.duration import MAX_NANOSECONDS, parse_nanoseconds
+from minik8s.util.formats.duration import MAX_NANOSECONDS, parse_nanoseconds
 
 Format = Callable[[str], bool]
 

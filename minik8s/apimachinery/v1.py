@@ -1,6 +1,6 @@
 """Types of API objects and their parts for editors and mypy, such as ``v1.Pod`` and ``v1.ContainerStatus``.
 
-Those tools read the TypedDicts in ``v1.pyi``, which ``schema/_typeddicts.py`` generates. At run time each is ``dict``.
+Those tools read the TypedDicts in ``v1.pyi``, which ``schema/typeddicts.py`` generates. At run time each is ``dict``.
 """
 
 

@@ -2,5 +2,5 @@
 
 Read in this order: :mod:`.provider` (the interface), :mod:`.services` (addresses for LoadBalancer Services),
 :mod:`.nodes` (node initialization and deletion), :mod:`.local` (the provider for one machine),
-:mod:`._docker` and :mod:`._published` (those for Compose), :mod:`.component`.
+:mod:`.docker` and :mod:`.published` (those for Compose), :mod:`.component`.
 """

@@ -4,9 +4,9 @@ import contextlib
 import logging
 from collections.abc import AsyncIterator
 
-from minik8s.cloud import _ownership
-from minik8s.cloud._machineports import MachinePorts
+from minik8s.cloud import ownership
 from minik8s.cloud.local import LocalCloud
+from minik8s.cloud.machineports import MachinePorts
 from minik8s.cloud.nodes import CloudNodeController
 from minik8s.cloud.options import Options
 from minik8s.cloud.provider import Provider
@@ -14,9 +14,9 @@ from minik8s.cloud.services import ServiceController
 from minik8s.componentbase import liveness
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
-from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, InformerFactory, failureevents
 from minik8s.kubeclient.leaderelection import LostLeadership, run_with_leader_election
+from minik8s.util.world import MACHINE, World, enter
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +44,7 @@ async def _provider(options: Options) -> AsyncIterator[Provider]:
             needs_node_ports=options.needs_node_ports,
         )
         return
-    from minik8s.cloud._docker import DockerCloud  # needs the docker package
+    from minik8s.cloud.docker import DockerCloud  # needs the docker package
 
     provider = await DockerCloud.connect(options.load_balancer_pool, options.node_network)
     try:
@@ -64,9 +64,9 @@ async def _run(options: Options, provider: Provider) -> int:
     )
     await health.start()
     try:
-        async with Client(Config.load(options.kubeconfig or None), user_agent=_ownership.MANAGER, http2=True) as client:
+        async with Client(Config.load(options.kubeconfig or None), user_agent=ownership.MANAGER, http2=True) as client:
             failures = failureevents.install(client, "cloud-controller-manager")
-            informers = InformerFactory(client, transform=_ownership.trim)
+            informers = InformerFactory(client, transform=ownership.trim)
             machine_ports = None
             if options.publish_services:
                 machine_ports = MachinePorts(set(map(int, options.reserved_ports)), options.cluster_networks)
@@ -76,8 +76,8 @@ async def _run(options: Options, provider: Provider) -> int:
             if options.manage_nodes:
                 loops.append(CloudNodeController(client, informers, provider).run)
             if options.cloud_provider == "docker":
-                from minik8s.cloud._docker import DockerCloud
-                from minik8s.cloud._published import PortPublisher
+                from minik8s.cloud.docker import DockerCloud
+                from minik8s.cloud.published import PortPublisher
 
                 assert isinstance(provider, DockerCloud)
                 loops.append(PortPublisher(client, informers, provider, services).run)

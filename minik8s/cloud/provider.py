@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from minik8s.apimachinery import sourceranges
+from minik8s.api import sourceranges
 from minik8s.apimachinery.meta import Object
 
 _LOOPBACK_CLIENT = "127.0.0.1"

@@ -10,10 +10,11 @@ import logging
 from collections import Counter
 from typing import Any
 
-from minik8s.apimachinery import meta, sourceranges
+from minik8s.api import sourceranges
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.cloud import _ownership
-from minik8s.cloud._machineports import MachinePorts
+from minik8s.cloud import ownership
+from minik8s.cloud.machineports import MachinePorts
 from minik8s.cloud.provider import CloudError, Provider, Unservable
 from minik8s.kubeclient import ApiError, Client, Controller, EventRecorder, InformerFactory, TransportError
 from minik8s.kubeclient.informer import key_of
@@ -147,7 +148,7 @@ class ServiceController:
 
     def _reason_to_yield(self, key: str, service: Object) -> str:
         """Return why the Service is another controller's, or "" if it is ours to serve."""
-        if publisher := _ownership.other_publisher(service):
+        if publisher := ownership.other_publisher(service):
             return f"{publisher} has given the Service an address"
         if self._removals[key] >= _MAX_REMOVALS:
             return "another controller keeps removing the Service's address"
@@ -155,8 +156,8 @@ class ServiceController:
 
     async def _release(self, key: str, service: Object) -> None:
         """Delete our load balancer of a Service that we no longer serve, if it has one."""
-        has_other_controller = not self._enabled or bool(_ownership.other_publisher(service))
-        is_others = has_other_controller and _ownership.is_others_finalizer(service, FINALIZER)
+        has_other_controller = not self._enabled or bool(ownership.other_publisher(service))
+        is_others = has_other_controller and ownership.is_others_finalizer(service, FINALIZER)
         if meta.has_finalizer(service, FINALIZER) and not is_others:
             await self._delete(key, service)
         elif self._backends.pop(key, None) is not None:
@@ -212,7 +213,7 @@ class ServiceController:
         self.events.event(service, "Normal", "DeletingLoadBalancer", "Deleting load balancer")
         self._backends.pop(key, None)
         await self._provider.delete_balancer(key)
-        if _ingress_entries(service) and not meta.is_deleting(service) and not _ownership.other_publisher(service):
+        if _ingress_entries(service) and not meta.is_deleting(service) and not ownership.other_publisher(service):
             service = await self._set_ingress(service, [])
         try:
             await self._set_finalizers(service, [f for f in meta.finalizers(service) if f != FINALIZER])
@@ -251,7 +252,7 @@ class ServiceController:
             patch,
             meta.namespace(service),
             subresource=subresource,
-            field_manager=_ownership.MANAGER,
+            field_manager=ownership.MANAGER,
         )
 
 

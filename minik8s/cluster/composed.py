@@ -12,7 +12,7 @@ import sys
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from minik8s.cluster.providers.compose._containers import host_path_of
+from minik8s.cluster.providers.compose.containers import host_path_of
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -20,23 +20,29 @@ def main(argv: list[str] | None = None) -> int:
     commands = parser.add_subparsers(dest="command", required=True)
     folder = commands.add_parser("folder")
     folder.add_argument("path")
-    node = commands.add_parser("node")
-    node.add_argument("--pods", required=True, type=Path, help="where the kubelets' root directories are mounted")
-    node.add_argument("--name", required=True, help="the node's name")
-    node.add_argument("flags", nargs="*", help="the kubelet's flags, after --")
-    admin = commands.add_parser("admin")
-    admin.add_argument(
+    node_parser = commands.add_parser("node")
+    node_parser.add_argument(
+        "--pods", required=True, type=Path, help="where the kubelets' root directories are mounted"
+    )
+    node_parser.add_argument("--name", required=True, help="the node's name")
+    node_parser.add_argument("flags", nargs="*", help="the kubelet's flags, after --")
+    admin_parser = commands.add_parser("admin")
+    admin_parser.add_argument(
         "--kubeconfig",
         required=True,
         type=Path,
         help="the administrator's kubeconfig, with the server address for the host",
     )
-    admin.add_argument("--server", required=True, help="the API server's URL from inside this container")
-    admin.add_argument("--beside", required=True, type=Path, help="where the Compose file's folder is mounted")
-    admin.add_argument("--pods", required=True, type=Path, help="where the kubelets' root directories are mounted")
-    admin.add_argument("--nodes", required=True, help="comma-separated names of the nodes to wait for")
-    admin.add_argument("--cluster-cidr", type=IPv4Network, help="the pods' range, to which the services get routes")
-    admin.add_argument("--ready-file", type=Path, help="a file to create once pods can run")
+    admin_parser.add_argument("--server", required=True, help="the API server's URL from inside this container")
+    admin_parser.add_argument("--beside", required=True, type=Path, help="where the Compose file's folder is mounted")
+    admin_parser.add_argument(
+        "--pods", required=True, type=Path, help="where the kubelets' root directories are mounted"
+    )
+    admin_parser.add_argument("--nodes", required=True, help="comma-separated names of the nodes to wait for")
+    admin_parser.add_argument(
+        "--cluster-cidr", type=IPv4Network, help="the pods' range, to which the services get routes"
+    )
+    admin_parser.add_argument("--ready-file", type=Path, help="a file to create once pods can run")
     reap = commands.add_parser("reap")
     for flag in ("--kubeconfig", "--beside", "--pods"):
         reap.add_argument(flag, required=True, type=Path, help="as for admin")
@@ -51,21 +57,21 @@ def main(argv: list[str] | None = None) -> int:
     if options.command == "folder":
         print(host_path_of(options.path))
     elif options.command == "node":
-        from minik8s.cluster.providers.compose import _node
+        from minik8s.cluster.providers.compose import node
 
-        _node.run(options)
+        node.run(options)
     elif options.command == "reap":
-        from minik8s.cluster.providers.compose import _reaper
+        from minik8s.cluster.providers.compose import reaper
 
-        _reaper.run(options)
+        reaper.run(options)
     elif options.command == "wait":
-        from minik8s.cluster.providers.compose import _readiness
+        from minik8s.cluster.providers.compose import readiness
 
-        _readiness.run(options)
+        readiness.run(options)
     else:
-        from minik8s.cluster.providers.compose import _admin
+        from minik8s.cluster.providers.compose import admin
 
-        return _admin.run(options)
+        return admin.run(options)
     return 0
 
 

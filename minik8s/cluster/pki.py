@@ -27,7 +27,7 @@ from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import write
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, KIND_POD_CIDR, SERVICE_CIDR
-from minik8s.componentbase.host import statefile
+from minik8s.util.host import statefile
 
 _SERVICE = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", f"kubernetes.default.svc.{CLUSTER_DOMAIN}")
 _LOCAL = ("localhost", "127.0.0.1")

@@ -23,8 +23,8 @@ from collections.abc import Callable
 from typing import Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster._firewallmonitor import monitor
 from minik8s.cluster.certs import credentials
+from minik8s.cluster.host.firewall import monitor
 from minik8s.cluster.planning.parts import REST, Process
 from minik8s.cluster.processes import controlserver, loadedcode, logrotate, snapshotschedule, zygote
 from minik8s.cluster.processes.managed import ManagedProcess
@@ -32,7 +32,7 @@ from minik8s.cluster.processes.ondemand import OnDemandStarter
 from minik8s.cluster.processes.runner import Runner, log_line
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import system
+from minik8s.util.host import system
 
 #: Seconds until the first certificate check; by then ``up`` has written ``cluster.json``.
 _FIRST_RENEWAL_CHECK = 5.0

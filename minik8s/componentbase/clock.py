@@ -11,7 +11,7 @@ import signal
 import struct
 from pathlib import Path
 
-from minik8s.componentbase.world import MACHINE
+from minik8s.util.world import MACHINE
 
 VARIABLE = "MK8S_CLOCK"
 MOVED = signal.SIGCONT

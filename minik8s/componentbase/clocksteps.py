@@ -3,7 +3,7 @@
 import time
 from typing import TYPE_CHECKING
 
-from minik8s.componentbase.world import MACHINE
+from minik8s.util.world import MACHINE
 
 if TYPE_CHECKING:
     import asyncio

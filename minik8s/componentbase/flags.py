@@ -22,7 +22,7 @@ from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Literal, TypeVar
 
-from minik8s.componentbase.formats.duration import parse_seconds
+from minik8s.util.formats.duration import parse_seconds
 
 T = TypeVar("T")
 #: Converts a configuration document to flag names and values; raises ValueError. A ``Path`` starts at the file.
@@ -225,7 +225,7 @@ def _check_number(name: str, value: Any, metadata: Mapping[str, Any]) -> None:
 
 def _from_file(path: str, program: str, fields: Mapping[str, Any], kinds: Mapping[str, Configured]) -> list[str]:
     """Read a ``--config`` file and return it as command-line arguments."""
-    from minik8s.componentbase.formats import reader
+    from minik8s.util.formats import reader
 
     with open(path, "rb") as file:
         document = reader.load(reader.read_stream(file, path), path)

@@ -7,7 +7,7 @@ that ended would meet it again at each start.
 import logging
 from typing import TYPE_CHECKING
 
-from minik8s.componentbase.world import World, current_world
+from minik8s.util.world import World, current_world
 
 if TYPE_CHECKING:
     from prometheus_client import Counter

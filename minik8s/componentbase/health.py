@@ -15,7 +15,7 @@ from urllib.parse import parse_qs
 from minik8s.componentbase import liveness
 from minik8s.componentbase.options import Serving
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 if TYPE_CHECKING:
     import uvicorn
@@ -132,7 +132,7 @@ class HealthServer:
         """
         import uvicorn
 
-        from minik8s.componentbase.net.connection import Server, listen
+        from minik8s.componentbase.serving.connection import Server, listen
 
         config = uvicorn.Config(
             self,
@@ -149,7 +149,7 @@ class HealthServer:
         self._task = asyncio.create_task(server.serve(sockets=[listener]), name="health")
 
     def _secure(self, config: "uvicorn.Config") -> None:
-        from minik8s.componentbase.net.connection import secure
+        from minik8s.componentbase.serving.connection import secure
 
         secure(config, *self._tls)
 

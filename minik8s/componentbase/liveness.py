@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from types import FrameType
 from typing import NoReturn
 
-from minik8s.componentbase.retrylog import describe
+from minik8s.util.retrylog import describe
 
 log = logging.getLogger(__name__)
 

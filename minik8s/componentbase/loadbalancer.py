@@ -24,15 +24,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from minik8s.componentbase import logs, process, wait
+from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse, period
-from minik8s.componentbase.host import system
-from minik8s.componentbase.net import httpstream, keepalive
-from minik8s.componentbase.net.httpstream import Connection, HttpError, Location
-from minik8s.componentbase.net.listeners import listen, take_over
-from minik8s.componentbase.net.relay import join
 from minik8s.componentbase.options import Logging
-from minik8s.componentbase.retrylog import RetryLog
+from minik8s.net import httpstream, keepalive
+from minik8s.net.httpstream import Connection, HttpError, Location
+from minik8s.net.listeners import listen, take_over
+from minik8s.net.relay import join
+from minik8s.util import wait
+from minik8s.util.host import system
+from minik8s.util.retrylog import RetryLog
 
 _log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ import time
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any
 
-from minik8s.componentbase.tokenbucket import TokenBucket
+from minik8s.util.tokenbucket import TokenBucket
 
 if TYPE_CHECKING:
     import asyncio

@@ -3,8 +3,8 @@
 import socket
 from dataclasses import dataclass
 
-from minik8s.componentbase.auth import tlspolicy
 from minik8s.componentbase.flags import flag, period, several
+from minik8s.net.tls import tlspolicy
 
 #: The help text of ``--secure-port``, for components that override its default.
 SECURE_PORT = "port for health checks and metrics; 0 picks a free one"

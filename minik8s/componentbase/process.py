@@ -10,9 +10,10 @@ import signal
 from collections.abc import Coroutine
 from typing import Any
 
-from minik8s.componentbase import clock, clocksteps, debugging, exitcause, heap, liveness, logs, wait
-from minik8s.componentbase.host import system
-from minik8s.componentbase.world import MACHINE
+from minik8s.componentbase import clock, clocksteps, debugging, exitcause, heap, liveness, logs
+from minik8s.util import wait
+from minik8s.util.host import system
+from minik8s.util.world import MACHINE
 
 log = logging.getLogger(__name__)
 

@@ -1,11 +1,11 @@
 """Applies the rules for containers to a pod and events that the caller has read."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.diagnosis._facts.containers import Container, State
-from minik8s.diagnosis._facts.podspec import last_exit, specs, statuses
-from minik8s.diagnosis._facts.store import Facts
-from minik8s.diagnosis._ranking import judge
+from minik8s.diagnosis.facts.containers import Container, State
+from minik8s.diagnosis.facts.podspec import last_exit, specs, statuses
+from minik8s.diagnosis.facts.store import Facts
 from minik8s.diagnosis.model import Finding
+from minik8s.diagnosis.ranking import judge
 
 __all__ = ["failure", "killing_probe", "last_exit", "probe_failure", "recent_crash", "specs", "statuses", "unready"]
 

@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 
 from minik8s.apimachinery.meta import Object
-from minik8s.diagnosis._facts.containers import State
-from minik8s.diagnosis._facts.pods import Pod, Stage
-from minik8s.diagnosis._facts.podspec import Reference, claims, from_template, references
-from minik8s.diagnosis._facts.store import Facts
-from minik8s.diagnosis._ranking import judge
+from minik8s.diagnosis.facts.containers import State
+from minik8s.diagnosis.facts.pods import Pod, Stage
+from minik8s.diagnosis.facts.podspec import Reference, claims, from_template, references
+from minik8s.diagnosis.facts.store import Facts
 from minik8s.diagnosis.model import Finding
+from minik8s.diagnosis.ranking import judge
 
 __all__ = ["Reference", "broken_reference", "claims", "findings", "from_template", "notes", "references", "summary"]
 

@@ -6,15 +6,16 @@ import re
 from collections.abc import Awaitable, Callable, Coroutine, Hashable
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from minik8s.apimachinery import hollow, meta, resources, selectors
+from minik8s.api import hollow
+from minik8s.apimachinery import meta, resources, selectors
 from minik8s.apimachinery.meta import Object
-from minik8s.diagnosis import _wording
-from minik8s.diagnosis._sockets import Sockets
+from minik8s.diagnosis import wording
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.records import Record, parse
+from minik8s.diagnosis.sockets import Sockets
 from minik8s.kubeclient import discovery
 from minik8s.kubeclient.rest import ApiError, Client
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
 
 if TYPE_CHECKING:
     from minik8s.kubeclient.discovery import ApiResource
@@ -83,7 +84,7 @@ class Reader:
     @property
     def unread(self) -> tuple[str, ...]:
         """What could not be read, one line for each kind of failure."""
-        return tuple(f"{_wording.some(failed, _UNREAD_NAMES)}: {why}" for why, failed in self._failures.items())
+        return tuple(f"{wording.some(failed, _UNREAD_NAMES)}: {why}" for why, failed in self._failures.items())
 
     def record_failure(self, what: str, why: str) -> None:
         """Add something to :attr:`unread`."""

@@ -10,9 +10,9 @@ from typing import Literal, NamedTuple
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.diagnosis._facts.gateways import HTTPRoute, Ingress, Router
-from minik8s.diagnosis._facts.network import Backends
-from minik8s.diagnosis._facts.store import Facts, gathering, settled, version_of
+from minik8s.diagnosis.facts.gateways import HTTPRoute, Ingress, Router
+from minik8s.diagnosis.facts.network import Backends
+from minik8s.diagnosis.facts.store import Facts, gathering, settled, version_of
 from minik8s.diagnosis.model import Ref
 from minik8s.kubeclient.rest import Client
 

@@ -6,15 +6,15 @@ from typing import Any
 
 from minik8s.apimachinery import meta, resources
 from minik8s.apimachinery.meta import Object
-from minik8s.diagnosis import _rules, _wording
-from minik8s.diagnosis._facts.cluster import Other
-from minik8s.diagnosis._facts.graph import Component, Vertex, class_of, vertex_of
-from minik8s.diagnosis._facts.network import Flow
-from minik8s.diagnosis._facts.policies import ANYBODY, Peer
-from minik8s.diagnosis._facts.requests import Answer, PodRequest, Request, Url
-from minik8s.diagnosis._facts.store import Facts, gathering, is_current_failure, settled
-from minik8s.diagnosis._ranking import Graph, Ranking
+from minik8s.diagnosis import rules, wording
+from minik8s.diagnosis.facts.cluster import Other
+from minik8s.diagnosis.facts.graph import Component, Vertex, class_of, vertex_of
+from minik8s.diagnosis.facts.network import Flow
+from minik8s.diagnosis.facts.policies import ANYBODY, Peer
+from minik8s.diagnosis.facts.requests import Answer, PodRequest, Request, Url
+from minik8s.diagnosis.facts.store import Facts, gathering, is_current_failure, settled
 from minik8s.diagnosis.model import ComponentStates, Diagnosis, Ref, Survey
+from minik8s.diagnosis.ranking import Graph, Ranking
 from minik8s.kubeclient.rest import Client
 
 #: A bound on the length of a chain of owners.
@@ -65,8 +65,8 @@ async def survey(client: Client, namespace: str = "", *, stopped: ComponentState
         roots += [each for each in failing if each not in roots]
         roots += [Component.named(facts, name) for name in dict.fromkeys((*facts.stopped, *Component.LEASES))]
         answer = await _answer(facts, Graph(roots))
-    counts = [_wording.count(sum(obj["kind"] == kind for obj in objects), kind) for kind in ("Pod", "Service", "Node")]
-    checked = (f"{_wording.count(len(objects), 'object')} ({', '.join(counts)})", *answer["checked"])
+    counts = [wording.count(sum(obj["kind"] == kind for obj in objects), kind) for kind in ("Pod", "Service", "Node")]
+    checked = (f"{wording.count(len(objects), 'object')} ({', '.join(counts)})", *answer["checked"])
     unchecked = ("what applications answer", *answer["unchecked"])[:_SHOWN]
     notes = list(answer["notes"])
     if left := len(notes[_SHOWN:]):
@@ -141,7 +141,7 @@ async def _answer(facts: Facts, graph: Graph) -> dict[str, Any]:
     """Explore and rank a graph, and return the fields that all answers share."""
     # A full disk under the cluster, whatever else stops its writes, and its firewall matter whatever was asked.
     components = [Component.named(facts, name) for name in facts.stopped]
-    graph.roots += [it for it in components if it.name == _rules.cluster.DISK or it.state in ("locked", "blocked")]
+    graph.roots += [it for it in components if it.name == rules.cluster.DISK or it.state in ("locked", "blocked")]
     await graph.explore()
     ranking = Ranking(graph, facts.subject)
     seen: set[Vertex] = set()

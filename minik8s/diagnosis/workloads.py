@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 
 from minik8s.apimachinery.meta import Object
-from minik8s.diagnosis._facts.graph import class_of
-from minik8s.diagnosis._facts.store import Facts, version_of
-from minik8s.diagnosis._facts.workloads import Workload, is_observed, is_settled, revision, summary
-from minik8s.diagnosis._ranking import judge
-from minik8s.diagnosis._rules.table import CONTROLLERS
+from minik8s.diagnosis.facts.graph import class_of
+from minik8s.diagnosis.facts.store import Facts, version_of
+from minik8s.diagnosis.facts.workloads import Workload, is_observed, is_settled, revision, summary
 from minik8s.diagnosis.model import Finding
+from minik8s.diagnosis.ranking import judge
+from minik8s.diagnosis.rules.table import CONTROLLERS
 
 __all__ = ["findings", "is_observed", "is_settled", "notes", "revision", "scaled_to_zero", "summary", "unexplained"]
 

@@ -9,28 +9,28 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from minik8s.componentbase.auth.kubeconfig import Config, ConfigError
+    from minik8s.kubeclient.config.kubeconfig import Config, ConfigError
     from minik8s.kubeclient.controller import Controller
     from minik8s.kubeclient.events import EventRecorder
     from minik8s.kubeclient.informer import Informer, InformerFactory
     from minik8s.kubeclient.leaderelection import LeaderElector
     from minik8s.kubeclient.rest import ApiError, Client, ResourceClient, WatchEvent
-    from minik8s.kubeclient.wire import TransportError
+    from minik8s.kubeclient.transport.wire import TransportError
     from minik8s.kubeclient.workqueue import WorkQueue
 
 #: Exported name -> its module. Imported on first use, because the CLI is short-lived and needs few of them.
 _EXPORTS = {
     "ApiError": "rest",
     "Client": "rest",
-    "Config": "minik8s.componentbase.auth.kubeconfig",
-    "ConfigError": "minik8s.componentbase.auth.kubeconfig",
+    "Config": "config.kubeconfig",
+    "ConfigError": "config.kubeconfig",
     "Controller": "controller",
     "EventRecorder": "events",
     "Informer": "informer",
     "InformerFactory": "informer",
     "LeaderElector": "leaderelection",
     "ResourceClient": "rest",
-    "TransportError": "wire",
+    "TransportError": "transport.wire",
     "WatchEvent": "rest",
     "WorkQueue": "workqueue",
 }
@@ -40,7 +40,7 @@ def __getattr__(name: str) -> Any:
     if name not in _EXPORTS:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     module = _EXPORTS[name]
-    value = getattr(import_module(module if "." in module else f"{__name__}.{module}"), name)
+    value = getattr(import_module(f"{__name__}.{module}"), name)
     globals()[name] = value
     return value
 

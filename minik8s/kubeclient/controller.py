@@ -5,11 +5,11 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.componentbase.retrylog import describe
 from minik8s.kubeclient import failureevents
 from minik8s.kubeclient.rest import ApiError
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.kubeclient.workqueue import WorkQueue
+from minik8s.util.retrylog import describe
 
 log = logging.getLogger(__name__)
 

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.componentbase.x509.certificate import CertificateError
 from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.net.x509.certificate import CertificateError
 
 log = logging.getLogger(__name__)
 _ANONYMOUS = "system:anonymous"

@@ -6,7 +6,7 @@ into one with a count. Each object gets a burst of 25 events, then one every fiv
 
 from collections import OrderedDict
 
-from minik8s.componentbase.tokenbucket import TokenBucket
+from minik8s.util.tokenbucket import TokenBucket
 
 _BURST = 25
 _REFILL_SECONDS = 300.0

@@ -11,11 +11,11 @@ from collections import OrderedDict
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject, now_rfc3339, omit_empty
-from minik8s.componentbase.tokenbucket import TokenBucket
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.eventcorrelator import COMBINED, EventAggregator, EventSpamFilter
 from minik8s.kubeclient.rest import ApiError, Client
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util.tokenbucket import TokenBucket
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 

@@ -17,11 +17,11 @@ from dataclasses import dataclass
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject, now_rfc3339
-from minik8s.componentbase import wait
-from minik8s.componentbase.retrylog import describe
 from minik8s.kubeclient.events import reference
 from minik8s.kubeclient.rest import ApiError, Client
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util import wait
+from minik8s.util.retrylog import describe
 
 log = logging.getLogger(__name__)
 

@@ -28,12 +28,12 @@ from typing import Any, Generic
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ObjectT, ReadOnlyObject
 from minik8s.componentbase import handlererrors
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.retrylog import RetryLog
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import failureevents
 from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util.backoff import Backoff
+from minik8s.util.retrylog import RetryLog
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 

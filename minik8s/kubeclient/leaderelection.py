@@ -23,12 +23,13 @@ from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import now_micro
-from minik8s.componentbase import liveness, wait
+from minik8s.componentbase import liveness
 from minik8s.componentbase.options import LeaderElection
-from minik8s.componentbase.retrylog import RetryLog, describe
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util import wait
+from minik8s.util.retrylog import RetryLog, describe
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 

@@ -19,11 +19,11 @@ from urllib.parse import quote
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ObjectT
-from minik8s.componentbase.auth.kubeconfig import Config
-from minik8s.componentbase.formats import jsontext
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.kubeclient.blocking import BlockingClient
-from minik8s.kubeclient.wire import ConnectionBroken, Response, Transport, TransportError
+from minik8s.kubeclient.config.kubeconfig import Config
+from minik8s.kubeclient.transport.blocking import BlockingClient
+from minik8s.kubeclient.transport.wire import ConnectionBroken, Response, Transport, TransportError
+from minik8s.util.formats import jsontext
 
 JSON_PATCH = "application/json-patch+json"
 MERGE_PATCH = "application/merge-patch+json"
@@ -155,7 +155,7 @@ class Client:
         """Poll ``/readyz`` until the API server is ready. A 4xx response, such as 401 or 403, counts as ready."""
         import logging  # short commands never wait
 
-        from minik8s.componentbase.retrylog import RetryLog, describe
+        from minik8s.util.retrylog import RetryLog, describe
 
         retries = RetryLog(logging.getLogger(__name__), self.config.server)
         while True:
@@ -493,9 +493,9 @@ def _transport(blocking: bool, http2: bool) -> Callable[..., Transport]:
     if blocking:
         return BlockingClient
     if http2:
-        from minik8s.kubeclient.http2 import Http2Client
+        from minik8s.kubeclient.transport.http2 import Http2Client
 
         return Http2Client
-    from minik8s.kubeclient.http import HttpClient  # loads asyncio, which short commands do without
+    from minik8s.kubeclient.transport.http import HttpClient  # loads asyncio, which short commands do without
 
     return HttpClient

@@ -8,12 +8,12 @@ from typing import Any
 
 import uvicorn
 
-from minik8s.componentbase.auth.tlsfiles import key_pair
 from minik8s.componentbase.health import HealthServer
-from minik8s.componentbase.net import connection
 from minik8s.componentbase.options import SecureServing
+from minik8s.componentbase.serving import connection
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.kubeclient.delegatedauth import DelegatingAuthenticator, DelegatingAuthorizer
+from minik8s.net.tls.tlsfiles import key_pair
 
 log = logging.getLogger(__name__)
 _CACHE_SECONDS = 10.0

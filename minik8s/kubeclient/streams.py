@@ -24,10 +24,10 @@ from wsproto.events import (
     TextMessage,
 )
 
-from minik8s.componentbase.net import keepalive, relay, socketerror
-from minik8s.kubeclient.http import route
 from minik8s.kubeclient.rest import Client, error_from_response
-from minik8s.kubeclient.wire import CONNECT_TIMEOUT, ConnectError, ConnectionBroken
+from minik8s.kubeclient.transport.http import route
+from minik8s.kubeclient.transport.wire import CONNECT_TIMEOUT, ConnectError, ConnectionBroken
+from minik8s.net import keepalive, relay, socketerror
 
 STDIN = 0
 STDOUT = 1

@@ -9,9 +9,9 @@ from collections import deque
 from collections.abc import Hashable
 from typing import Generic, TypeVar
 
-from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.componentbase.world import current_world
+from minik8s.util.backoff import Backoff
+from minik8s.util.world import current_world
 
 K = TypeVar("K", bound=Hashable)
 

@@ -7,7 +7,7 @@ An exercise is a folder below ``exercises/``, and docs/user/learn.md describes i
 - :mod:`.lab` is the cluster as an exercise's ``check.py`` sees it, and runs the checks.
 - :mod:`.build` does the same for exercises in which the learner writes a part of minik8s.
 - :mod:`.grading` judges handed-in files, and a teacher's exercises.
-- :mod:`._commands` has the commands.
+- :mod:`.commands` has the commands.
 """
 
 from typing import NamedTuple

@@ -1,6 +1,6 @@
 """Exercises in which the learner writes functions of minik8s, in a copy of their file.
 
-A check has two parts. :mod:`._judge` runs the exercise's ``cases.py`` on that file, in a process of its own. Then the
+A check has two parts. :mod:`.judge` runs the exercise's ``cases.py`` on that file, in a process of its own. Then the
 course's cluster starts from a copy of the whole package with that file and the learner's other answers in it, and is
 judged by the exercise's ``setup.yaml`` and ``check.py`` as in any other track.
 """
@@ -21,11 +21,11 @@ import minik8s
 from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.environment import isolated
-from minik8s.componentbase.host import programs, trees
-from minik8s.learn import CourseError, Verdict, _calls, _carryover
+from minik8s.learn import CourseError, Verdict, calls, carryover
 from minik8s.learn.buildspec import Build
 from minik8s.learn.course import Course
 from minik8s.learn.exercise import Exercise
+from minik8s.util.host import programs, trees
 
 _START_CLUSTER = "from minik8s.learn.build import _start_cluster; _start_cluster()"
 _ERROR_LINES = 15
@@ -132,7 +132,7 @@ def _update(course: Course, exercise: Exercise) -> bytes:
         return code
     try:
         old = re.sub(rf"\n*{re.escape(_STAMP)}\w*", "", path.read_text("utf-8-sig"))
-        new = _carryover.carry_over(old, build.emptied(), build.functions)
+        new = carryover.carry_over(old, build.emptied(), build.functions)
     except (SyntaxError, ValueError, LookupError) as error:
         course.progress.note(f"{path} may be from another version of minik8s, and cannot be updated yet: {error}")
         return code
@@ -201,10 +201,10 @@ def start_cluster(course: Course, files: Mapping[str, bytes]) -> str:
     # This copy's modules end with hooks, by which the check sees that the learner's functions were really called.
     for name, code in files.items():
         build = _build(course.exercise(name))
-        logging = f"\n\nimport {_calls.__name__} as _calls\n_calls.log_first_calls(__name__, {build.functions})\n"
+        logging = f"\n\nimport {calls.__name__} as _calls\n_calls.log_first_calls(__name__, {build.functions})\n"
         (source / "minik8s" / build.file).write_bytes(code + logging.encode())
     with (source / "minik8s/etcd_raft/server/timeline.py").open("a") as timeline:
-        timeline.write(f"\n\nimport {_calls.__name__} as _calls\ntimed = _calls.marking_commits(timed)\n")
+        timeline.write(f"\n\nimport {calls.__name__} as _calls\ntimed = _calls.marking_commits(timed)\n")
     # The supervisor, and so every component, runs the package that starts it.
     paths = filter(None, [str(source), os.environ.get("PYTHONPATH")])
     environment = isolated(course.environment) | {"PYTHONPATH": os.pathsep.join(paths)}
@@ -227,7 +227,7 @@ def judge_cluster(course: Course, exercise: Exercise) -> Iterator[Verdict]:
                 return
     logs = {path.stem: path.read_bytes() for path in sorted(course.home.logs.glob("*.log"))}
     for part in parts(course, exercise):
-        lines = [_calls.log_line(function).encode() for function in _build(part).functions]
+        lines = [calls.log_line(function).encode() for function in _build(part).functions]
         callers = ", ".join(component for component, log in logs.items() if any(line in log for line in lines))
         goal = f"Your {'code' if part is exercise else part.name} has run in {callers or 'the cluster'}."
         yield Verdict(goal, "" if callers else "No log shows a call of it.")
@@ -276,7 +276,7 @@ def _judge_command(course: Course, exercise: Exercise) -> list[str]:
     build = _build(exercise)
     cases = exercise.folder / "cases.py"
     arguments = [str(cases), build.module, str(_existing_file(course, exercise)), ",".join(build.functions)]
-    return [sys.executable, "-P", "-m", "minik8s.learn._judge", *arguments]
+    return [sys.executable, "-P", "-m", "minik8s.learn.judge", *arguments]
 
 
 def _judge_environment() -> dict[str, str]:

@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING
 
 from pydantic import BaseModel
 
-from minik8s._images import layout
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.health import stalecode
 from minik8s.cluster.operations.lifecycle import up
@@ -30,10 +29,11 @@ from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES, naming
 from minik8s.cluster.state.home import Home, clusters, flock
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import installation, statefile, system, trees
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.images import layout
 from minik8s.learn import CourseError, Verdict
 from minik8s.learn.exercise import BUILT_IN, Exercise, find
+from minik8s.util.host import installation, statefile, system, trees
+from minik8s.util.linux.privileges import has_root
 
 if TYPE_CHECKING:
     from minik8s.learn.lab import Lab

@@ -11,10 +11,10 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints, model_validator
 
-from minik8s.componentbase.formats import reader
 from minik8s.learn import CourseError
 from minik8s.learn.buildspec import Build
 from minik8s.scenario import ScenarioError, loader
+from minik8s.util.formats import reader
 
 BUILT_IN = Path(__file__).with_name("exercises")
 #: The built-in tracks, in their order, and what the learner does in each. A teacher's tracks follow them.

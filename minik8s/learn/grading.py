@@ -12,10 +12,10 @@ import tempfile
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
-from minik8s.componentbase.host import trees
 from minik8s.learn import CourseError, Verdict, build
 from minik8s.learn.course import NO_POD_NETWORK, Course
 from minik8s.learn.exercise import Exercise
+from minik8s.util.host import trees
 
 _SCRIPT = "answer.sh"
 _SCRIPT_SECONDS = 300

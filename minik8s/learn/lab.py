@@ -19,13 +19,13 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import faults
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import programs
 from minik8s.kubeclient import ApiError, Client, Config, TransportError, streams
 from minik8s.learn import CourseError, Verdict
 from minik8s.learn.exercise import Exercise
 from minik8s.testing.background import BackgroundLoop
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.objects import Objects
+from minik8s.util.host import programs
 
 _T = TypeVar("_T")
 

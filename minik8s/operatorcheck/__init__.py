@@ -6,14 +6,14 @@ faults are those of Sieve (Sun et al., OSDI 2022), plus failed writes.
 
 The entry points are :mod:`.command` for the command line and :mod:`.crashpoints` for tests. Read in this order:
 
-- pure: :mod:`._checkpoint` (the state after a step), :mod:`._baseline` and :mod:`._relations` (the comparison),
-  :mod:`._points` (the faults to try), :mod:`._harm` (wrong runs by cause), :mod:`._audit`, :mod:`._health` and
-  :mod:`._rbac` (what undisturbed runs show), :mod:`._edits` and :mod:`._transitions` (changed fields), :mod:`._report`
-- one run: :mod:`._recorder`, :mod:`._proxy`, :mod:`._injector`, :mod:`._run`
-- the operator: :mod:`._process` in a :mod:`._sandbox` that :mod:`._host` prepares, or :mod:`._pod`
-- the input: :mod:`._steps`, :mod:`._stepfile`, :mod:`._setup`, :mod:`._earlier`
-- a whole check: :mod:`._testbed`, :mod:`._trial`, :mod:`._search`, :mod:`._editsearch`, :mod:`._permissions`,
-  :mod:`._explorer`
+- pure: :mod:`.checkpoint` (the state after a step), :mod:`.baseline` and :mod:`.relations` (the comparison),
+  :mod:`.points` (the faults to try), :mod:`.harm` (wrong runs by cause), :mod:`.audit`, :mod:`.health` and
+  :mod:`.rbac` (what undisturbed runs show), :mod:`.edits` and :mod:`.transitions` (changed fields), :mod:`.report`
+- one run: :mod:`.recorder`, :mod:`.proxy`, :mod:`.injector`, :mod:`.run`
+- the operator: :mod:`.process` in a :mod:`.sandbox` that :mod:`.host` prepares, or :mod:`.pod`
+- the input: :mod:`.steps`, :mod:`.stepfile`, :mod:`.setup`, :mod:`.earlier`
+- a whole check: :mod:`.testbed`, :mod:`.trial`, :mod:`.search`, :mod:`.editsearch`, :mod:`.permissions`,
+  :mod:`.explorer`
 """
 
 

@@ -19,20 +19,20 @@ import uvloop
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.progress import Progress
-from minik8s.componentbase.formats.printable import printable
-from minik8s.componentbase.formats.reader import ReadError
-from minik8s.componentbase.host import system
 from minik8s.componentbase.logs import log_unless_disconnected
 from minik8s.kubeclient import ApiError, TransportError
-from minik8s.operatorcheck import CheckError, _report
-from minik8s.operatorcheck._earlier import read_accepted, read_report
-from minik8s.operatorcheck._explorer import Explorer
-from minik8s.operatorcheck._points import Point
-from minik8s.operatorcheck._search import Limits
-from minik8s.operatorcheck._setup import Setup
-from minik8s.operatorcheck._stepfile import ManifestReader, read_objects, read_steps
-from minik8s.operatorcheck._steps import Step, creating, default_steps, single_edits
-from minik8s.operatorcheck._testbed import Plan
+from minik8s.operatorcheck import CheckError, report
+from minik8s.operatorcheck.earlier import read_accepted, read_report
+from minik8s.operatorcheck.explorer import Explorer
+from minik8s.operatorcheck.points import Point
+from minik8s.operatorcheck.search import Limits
+from minik8s.operatorcheck.setup import Setup
+from minik8s.operatorcheck.stepfile import ManifestReader, read_objects, read_steps
+from minik8s.operatorcheck.steps import Step, creating, default_steps, single_edits
+from minik8s.operatorcheck.testbed import Plan
+from minik8s.util.formats.printable import printable
+from minik8s.util.formats.reader import ReadError
+from minik8s.util.host import system
 
 #: What :func:`run` raises if the operator cannot be checked. Their messages are meant for the user.
 ERRORS = (CheckError, ClusterError, ReadError, ApiError, TransportError)
@@ -152,7 +152,7 @@ def _limits(options: Options, steps: int) -> Limits:
     if not 0 <= options.jobs <= _MAX_JOBS:
         raise InvalidOptions(f"--jobs {options.jobs}: use 1 to {_MAX_JOBS}")
     jobs = options.jobs or min(_JOBS_PER_CPU * system.cpu_count(), _MAX_JOBS)
-    only = tuple(_parse_point(text, steps) for text in options.only if text != _report.UNDISTURBED)
+    only = tuple(_parse_point(text, steps) for text in options.only if text != report.UNDISTURBED)
     if options.resume and options.only:
         raise InvalidOptions("--resume and --only both choose the fault points: use one of them")
     # The first of a series of checks has no report yet to continue.
@@ -208,15 +208,15 @@ async def _explore(explorer: Explorer, progress: Progress) -> None:
         task.result()
 
 
-def _write_reports(result: _report.Result, options: Options) -> None:
+def _write_reports(result: report.Result, options: Options) -> None:
     repeat = partial(_repeat_command, options)
-    for path, render in ((options.json, _report.as_json), (options.junit, _report.as_junit)):
+    for path, render in ((options.json, report.as_json), (options.junit, report.as_junit)):
         if path:
             Path(path).write_bytes(render(result, repeat))
-    print(_report.as_text(result, repeat), end="")
+    print(report.as_text(result, repeat), end="")
 
 
-def _exit_code(result: _report.Result, options: Options) -> int:
+def _exit_code(result: report.Result, options: Options) -> int:
     if result.is_interrupted:
         return _EXIT_INTERRUPTED
     if result.bugs:

@@ -19,12 +19,12 @@ from minik8s.cluster.operations.store.snapshots import Snapshot
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home, write
 from minik8s.kubeclient import Client
-from minik8s.operatorcheck._baseline import Baseline, Names
-from minik8s.operatorcheck._checkpoint import Checkpoint
-from minik8s.operatorcheck._points import Action, Numbering, Occurrence, Point, common_actions
-from minik8s.operatorcheck._process import OperatorProcess
-from minik8s.operatorcheck._run import Observer, OperatorFailed, Run
-from minik8s.operatorcheck._sandbox import Sandbox
+from minik8s.operatorcheck.baseline import Baseline, Names
+from minik8s.operatorcheck.checkpoint import Checkpoint
+from minik8s.operatorcheck.points import Action, Numbering, Occurrence, Point, common_actions
+from minik8s.operatorcheck.process import OperatorProcess
+from minik8s.operatorcheck.run import Observer, OperatorFailed, Run
+from minik8s.operatorcheck.sandbox import Sandbox
 
 #: Undisturbed runs before the first crash, and further ones before a difference is reported.
 _FIRST_RUNS = 3

@@ -4,11 +4,11 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Protocol, TypeVar
 
-from minik8s.apimachinery import hollow
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.world import current_world
+from minik8s.api import hollow
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.scenario import ScenarioError
+from minik8s.util.backoff import Backoff
+from minik8s.util.world import current_world
 
 _T = TypeVar("_T")
 _RETRY = Backoff(0.1, cap=2.0, jitter=0.2)

@@ -7,8 +7,7 @@ import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 
-from minik8s.apimachinery import hollow
-from minik8s.componentbase.world import current_world
+from minik8s.api import hollow
 from minik8s.kubeclient import ApiError, Client
 from minik8s.kubeclient.rest import ResourceClient
 from minik8s.scenario import ScenarioError, model
@@ -16,6 +15,7 @@ from minik8s.scenario.calls import AnnotationFailer, NodeFailer, for_each, retri
 from minik8s.scenario.observer import Observer
 from minik8s.scenario.results import Latency, Result, StepResult
 from minik8s.scenario.steps import OnProgress, Steps, title
+from minik8s.util.world import current_world
 
 _LABEL = "scenario.minik8s.io/name"
 _SAMPLE_SECONDS = 0.5

@@ -7,9 +7,9 @@ from typing import Any, TypeVar, get_args
 
 from pydantic import BaseModel, ValidationError
 
-from minik8s.componentbase.formats import reader
 from minik8s.scenario import ScenarioError
 from minik8s.scenario.model import Scenario
+from minik8s.util.formats import reader
 
 _MAX_ERRORS = 20
 _Model = TypeVar("_Model", bound=BaseModel)

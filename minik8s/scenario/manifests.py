@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from minik8s.apimachinery import hollow
+from minik8s.api import hollow
 from minik8s.apimachinery.meta import Object
 from minik8s.scenario.model import Create
 

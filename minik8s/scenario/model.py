@@ -5,8 +5,9 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, model_validator
 
-from minik8s.apimachinery import hollow, names, quantity
-from minik8s.apimachinery.hollowbehavior import Behavior
+from minik8s.api import hollow
+from minik8s.api.hollowbehavior import Behavior
+from minik8s.apimachinery import names, quantity
 from minik8s.componentbase.flags import duration
 
 _YEAR = 366 * 86_400.0

@@ -5,12 +5,13 @@ from collections import Counter
 from collections.abc import Collection
 from typing import NamedTuple
 
-from minik8s.apimachinery import hollow, meta
+from minik8s.api import hollow
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import Client, Informer
 from minik8s.scenario.manifests import GROUP, REVISION
 from minik8s.scenario.results import Latency, Result, Sample
+from minik8s.util.world import current_world
 
 _IDENTITY = ("name", "namespace", "uid", "resourceVersion")
 

@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import wait
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import Client, discovery
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ResourceClient
 from minik8s.scenario import ScenarioError, manifests, model
 from minik8s.scenario.calls import NodeFailer, for_each, retried
 from minik8s.scenario.manifests import Workload
 from minik8s.scenario.observer import Observer, Pod
+from minik8s.util import wait
+from minik8s.util.world import current_world
 
 #: Receives what a step is doing, how much of it is done, and how much there is.
 OnProgress = Callable[[str, int, int], None]

@@ -14,8 +14,6 @@ from datetime import datetime
 from functools import partial
 from typing import NoReturn
 
-from minik8s.componentbase.formats.printable import printable
-from minik8s.componentbase.host import system
 from minik8s.scenario import ScenarioError, loader
 from minik8s.scenario.model import Scenario
 from minik8s.simulation.errors import Violation
@@ -23,6 +21,8 @@ from minik8s.simulation.faults import KINDS
 from minik8s.simulation.loop import VirtualTimeLoop
 from minik8s.simulation.scenarios import Settings, Summary, simulate
 from minik8s.simulation.simulation import DEFAULT_START
+from minik8s.util.formats.printable import printable
+from minik8s.util.host import system
 
 _COMMAND = ("mk8s", "scenario", "simulate")
 _EXIT_VIOLATION = 1

@@ -24,10 +24,10 @@ from urllib.parse import urlsplit
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.planning.parts import Request
-from minik8s.componentbase.host import system
 from minik8s.simulation.errors import Violation
 from minik8s.simulation.simulation import Simulation
 from minik8s.testing.background import BackgroundLoop
+from minik8s.util.host import system
 
 _PACED_SECONDS = 1.0
 _STEP_SECONDS = 0.005

@@ -14,14 +14,13 @@ from typing import Any
 
 import orjson
 
-from minik8s.apimachinery import hollow
+from minik8s.api import hollow
 from minik8s.apimachinery.release import BUILD
 from minik8s.apiserver import component as apiserver
 from minik8s.apiserver.options import Options as ApiServerOptions
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, DNS_SERVICE_IP, SERVICE_CIDR
-from minik8s.componentbase.host import trees
 from minik8s.controllers import component as controllers
 from minik8s.controllers import options as controller_options
 from minik8s.etcd_raft import __main__ as etcd
@@ -37,6 +36,7 @@ from minik8s.simulation.disk import Disk
 from minik8s.simulation.network import Network
 from minik8s.simulation.process import Loop, Process
 from minik8s.simulation.supervisor import RESTART_SECONDS, Component
+from minik8s.util.host import trees
 
 API_PORT = 6443
 _CLIENT_PORT = 2379

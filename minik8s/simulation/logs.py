@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime
 
 from minik8s.componentbase import handlererrors
-from minik8s.componentbase.formats.printable import printable
 from minik8s.simulation.loop import OWNER
 from minik8s.simulation.process import Process
 from minik8s.simulation.supervisor import Component
+from minik8s.util.formats.printable import printable
 
 #: A component's log keeps about this many of its last lines.
 _MAX_LINES = 20_000

@@ -16,8 +16,8 @@ from contextvars import Context, copy_context
 from random import Random
 from typing import Any, Protocol
 
-from minik8s.componentbase import wait
 from minik8s.simulation.loop import VirtualTimeLoop
+from minik8s.util import wait
 
 Address = tuple[str, int]
 #: The one-way delay of a healthy link, in seconds: the least, and the width of the range above it.

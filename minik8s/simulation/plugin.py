@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from minik8s._pytestversion import TOO_OLD, hookimpl
+from minik8s.pytestversion import TOO_OLD, hookimpl
 from minik8s.testing.plugin import providing
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ def pytest_configure(config: pytest.Config) -> None:
             raise pytest.UsageError(TOO_OLD)
         if config.getoption("--mk8s-context"):
             raise pytest.UsageError("--mk8s-simulate and --mk8s-context name two different clusters: give one")
-        config.pluginmanager.import_plugin("minik8s.simulation._override")
+        config.pluginmanager.import_plugin("minik8s.simulation.override")
 
 
 @pytest.fixture
@@ -45,7 +45,7 @@ def simulated_cluster(request: pytest.FixtureRequest) -> Iterator[SimulatedClust
     """A new cluster for this test alone, in virtual time, with the methods of the ``cluster`` fixture."""
     if TOO_OLD:
         pytest.fail(TOO_OLD, pytrace=False)
-    from minik8s.simulation._start import start_cluster
+    from minik8s.simulation.start import start_cluster
 
     marker = request.node.get_closest_marker("simulation")
     arguments = dict(marker.kwargs) if marker else {}

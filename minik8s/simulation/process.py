@@ -14,11 +14,11 @@ from weakref import WeakKeyDictionary
 
 from prometheus_client import CollectorRegistry
 
-from minik8s.componentbase.world import ClockListener, World, enter
 from minik8s.etcd_raft import environment
 from minik8s.simulation.child import Child
 from minik8s.simulation.loop import OWNER, Task, VirtualTimeLoop
 from minik8s.simulation.network import Listener, Network, Socket
+from minik8s.util.world import ClockListener, World, enter
 
 #: The range of virtual seconds that a function takes in a thread.
 _THREAD_SECONDS = (0.0005, 0.01)

@@ -18,8 +18,6 @@ from typing import Any, TypeVar
 import fastapi.dependencies.models
 
 from minik8s.apimachinery import meta
-from minik8s.componentbase import wait
-from minik8s.componentbase.formats.printable import printable
 from minik8s.etcd_raft.client import EtcdClient
 from minik8s.kubeclient import Client
 from minik8s.simulation import components, trace
@@ -37,6 +35,8 @@ from minik8s.simulation.network import Network
 from minik8s.simulation.process import Loop, Process
 from minik8s.simulation.supervisor import Component
 from minik8s.simulation.traffic import Request, Traffic
+from minik8s.util import wait
+from minik8s.util.formats.printable import printable
 
 _T = TypeVar("_T")
 

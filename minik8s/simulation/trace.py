@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.formats.printable import printable
 from minik8s.simulation.history import Change
+from minik8s.util.formats.printable import printable
 
 _MESSAGE_LENGTH = 160
 

@@ -32,8 +32,6 @@ from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.environment import isolated, naming
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import Compose, Kubeadm
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import programs, system
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError, Client, Config
 from minik8s.testing import external
@@ -42,6 +40,8 @@ from minik8s.testing.clock import Clock
 from minik8s.testing.faults import Faults
 from minik8s.testing.objects import Condition, Manifest, NotInTime, Objects, read
 from minik8s.testing.report import FailureReporter
+from minik8s.util import wait
+from minik8s.util.host import programs, system
 
 #: Aliases, because the method ``Cluster.list`` shadows the builtin.
 Names: TypeAlias = list[str]

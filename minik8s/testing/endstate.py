@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.formats import yamlwriter
+from minik8s.util.formats import yamlwriter
 
 #: Fields whose values depend on timing, or are allocated at random.
 _VOLATILE = frozenset((

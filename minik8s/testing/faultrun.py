@@ -8,7 +8,7 @@ from random import Random
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import apifaults, faults
 from minik8s.kubeclient import ApiError
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.testing.cluster import Cluster
 
 #: The ranges of seconds between pauses and of one pause. Leases and health checks outlast these.

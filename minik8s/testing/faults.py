@@ -5,11 +5,11 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from minik8s.cluster.operations.apifaults import FaultClient, InjectedFault
-from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError
 from minik8s.operatorcheck.crashpoints import CrashPoint, ExploredCluster, Explorer
 from minik8s.testing.background import BackgroundLoop
 from minik8s.testing.objects import NotInTime
+from minik8s.util import wait
 
 #: The User-Agents of what a test sets up and checks with: the ``cluster`` fixture, kubectl and ``mk8s``.
 _TEST_TOOLS = ("mk8s", "kubectl")

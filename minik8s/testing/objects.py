@@ -14,10 +14,10 @@ from minik8s.cli.resource import manifests
 from minik8s.cli.util.discovery import ApiResource, DiscoveryCache
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.restmapper import RESTMapper
-from minik8s.componentbase.formats.yamlwriter import dump
 from minik8s.diagnosis import Diagnosis, diagnose
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError, Client
-from minik8s.testing._secrets import concealed
+from minik8s.testing.secrets import concealed
+from minik8s.util.formats.yamlwriter import dump
 
 #: A path, the text of a manifest, an object, or several of them.
 Manifest = str | os.PathLike[str] | Object | Iterable["Manifest"]

@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from minik8s import USE_WSL
-from minik8s._pytestversion import TOO_OLD, hookimpl, stash_key
+from minik8s.pytestversion import TOO_OLD, hookimpl, stash_key
 
 if TYPE_CHECKING:
-    from minik8s.testing._environment import RunEnvironment
     from minik8s.testing.clock import Clock
     from minik8s.testing.cluster import Cluster
+    from minik8s.testing.environment import RunEnvironment
     from minik8s.testing.faultrun import FaultRun
 
 #: The keyword arguments of ``@pytest.mark.cluster``.
@@ -370,7 +370,7 @@ def _environment(config: pytest.Config) -> RunEnvironment:
     if TOO_OLD:
         pytest.fail(TOO_OLD, pytrace=False)
     if _run_environment not in config.stash:
-        from minik8s.testing._environment import RunEnvironment
+        from minik8s.testing.environment import RunEnvironment
 
         config.stash[_run_environment] = RunEnvironment(config.stash.get(_inherited, dict(os.environ)))
         config.add_cleanup(config.stash[_run_environment].close)
@@ -388,7 +388,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     config = session.config
     if sys.platform == "win32" or config.option.collectonly or not any(map(_takes_cluster, session.items)):
         return
-    from minik8s.testing._environment import loaded_server
+    from minik8s.testing.environment import loaded_server
 
     is_hidden = _run_environment in config.stash
     _environment(config)

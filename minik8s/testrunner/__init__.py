@@ -1,5 +1,5 @@
 """``./mk8s test``, which checks and tests this project. The fixtures for users' tests are in :mod:`minik8s.testing`.
 
 ``command`` runs the checks and pytest, and ``prerequisites`` installs the programs that the tests need.
-``_coverage`` measures what they execute.
+``coverage`` measures what they execute.
 """

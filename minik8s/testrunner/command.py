@@ -18,7 +18,7 @@ from minik8s import checkout
 from minik8s.checkout import ROOT
 from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
-from minik8s.testrunner import _coverage, _pinned, prerequisites
+from minik8s.testrunner import coverage, pinned, prerequisites
 
 CHECKS = (
     ("format", ["ruff", "format", "--check", "--quiet"]),
@@ -111,7 +111,7 @@ def main(argv: list[str]) -> int:
         return _run(command, prerequisites.ensure(prerequisites.GUEST))
 
     command = _pytest(not options.skips, [*selectors, *modes, *pytest_arguments])
-    with _coverage.measured() if options.coverage else contextlib.nullcontext():
+    with coverage.measured() if options.coverage else contextlib.nullcontext():
         is_selection = selectors or any(map(_SELECTS.fullmatch, pytest_arguments))
         if is_selection and options.shard is None:
             # A selection of tests runs with the programs that the machine has, and without the checks.
@@ -126,7 +126,7 @@ def main(argv: list[str]) -> int:
 def _provide_older_kubectls() -> str:
     """Fetch the kubectls of the matrix. Return why one is missing, or an empty string."""
     try:
-        _pinned.provide_older_kubectls(prerequisites.TOOLS)
+        pinned.provide_older_kubectls(prerequisites.TOOLS)
     except ClusterError as error:
         return f"Tests that need an older kubectl are skipped: {error}"
     return ""

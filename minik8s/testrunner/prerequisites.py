@@ -12,8 +12,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.componentbase.host.programs import run, run_attached
-from minik8s.testrunner import _pinned
+from minik8s.testrunner import pinned
+from minik8s.util.host.programs import run, run_attached
 
 #: Program -> its packages on Debian and Ubuntu. A name that the distribution does not have is left out.
 SUITE = {
@@ -140,11 +140,11 @@ def ensure(needed: Mapping[str, str]) -> str:
             _install(missing, needed)
     if "kubectl" in needed:
         with _warning_of_failure():
-            _pinned.provide_kubectl(TOOLS)
+            pinned.provide_kubectl(TOOLS)
             _prepend_to_path(str(TOOLS))
     if "dockerd" in needed and has_apt:
         with _warning_of_failure():
-            _prepend_to_path(_pinned.docker_path(_pinned.docker_suite()))
+            _prepend_to_path(pinned.docker_path(pinned.docker_suite()))
     is_available.cache_clear()
     missing = [program for program in needed if not is_available(program)]
     if os.geteuid() != 0:  # root's programs are not on the PATH of Debian's users, and installing does not change that

@@ -12,9 +12,9 @@ from collections import OrderedDict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from minik8s.componentbase.net import resolvconf
-from minik8s.componentbase.world import current_world
+from minik8s.net import resolvconf
 from minik8s.proxy.dns import message
+from minik8s.util.world import current_world
 
 if TYPE_CHECKING:
     from minik8s.proxy.published.network import Network

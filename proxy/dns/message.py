@@ -10,8 +10,8 @@ from typing import Any
 
 import dnslib
 
-from minik8s.componentbase.world import current_world
 from minik8s.proxy.dns.zone import TTL, LookupResult, Record
+from minik8s.util.world import current_world
 
 NOERROR = 0
 FORMERR = 1

@@ -5,11 +5,11 @@ import ipaddress
 from collections import Counter
 from typing import Any
 
-from minik8s.componentbase.world import current_world
 from minik8s.proxy.dns import message
 from minik8s.proxy.dns.forwarder import Forwarder
 from minik8s.proxy.dns.message import DNSError, Query
 from minik8s.proxy.dns.zone import LookupResult, Record, Zone
+from minik8s.util.world import current_world
 
 _PORT = 53
 _MAX_CACHED_RESPONSES = 1024

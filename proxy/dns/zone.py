@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Protocol
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ObjectT, ReadOnlyObject
-from minik8s.componentbase.net.hostaddress import HOST_NAMES
+from minik8s.net.hostaddress import HOST_NAMES
 from minik8s.proxy.tracker import service_key
 
 SCHEMA_VERSION = "1.1.0"

@@ -4,11 +4,11 @@ from collections.abc import Iterable
 from functools import cache
 from ipaddress import collapse_addresses, ip_network
 
-from minik8s.componentbase.linux.nftcommands import Command, Hook, Set, Table
-from minik8s.componentbase.linux.nftvalues import ADDRESS, PORT, PROTOCOL
 from minik8s.proxy.nftables import names
 from minik8s.proxy.nftables.family import FAMILIES
 from minik8s.proxy.rules import MASQUERADE_MARK, Settings, names_loopback, node_port_networks
+from minik8s.util.linux.nftcommands import Command, Hook, Set, Table
+from minik8s.util.linux.nftvalues import ADDRESS, PORT, PROTOCOL
 
 #: The statement that marks a packet for masquerading.
 MASQUERADE = f"meta mark set meta mark | {MASQUERADE_MARK}"

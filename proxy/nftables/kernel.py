@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Callable, Iterable
 from typing import TypeVar
 
-from minik8s.componentbase.linux.nftcommands import PartlyAppliedError, Ruleset, Step
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.proxy.program import ProgramError
+from minik8s.util.linux.nftcommands import PartlyAppliedError, Ruleset, Step
 
 T = TypeVar("T")
 

@@ -6,8 +6,6 @@ from functools import partial
 from itertools import chain
 from typing import Any
 
-from minik8s.componentbase.linux.nftcommands import Table
-from minik8s.componentbase.world import current_world
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.nftables import metrics, names
 from minik8s.proxy.nftables.frame import frame
@@ -18,6 +16,8 @@ from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
 from minik8s.proxy.syncer import BaseProxier
 from minik8s.proxy.tracker import ChangeTracker, PortId
+from minik8s.util.linux.nftcommands import Table
+from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 

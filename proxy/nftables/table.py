@@ -10,11 +10,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from graphlib import TopologicalSorter
 
-from minik8s.componentbase.linux.nftcommands import Command, Ruleset, Set, Step, Table
-from minik8s.componentbase.linux.nftvalues import ADDRESS
 from minik8s.proxy.nftables import names
 from minik8s.proxy.nftables.frame import shared_sets
 from minik8s.proxy.nftables.part import Element, Part
+from minik8s.util.linux.nftcommands import Command, Ruleset, Set, Step, Table
+from minik8s.util.linux.nftvalues import ADDRESS
 
 _TARGET = re.compile(r"goto ([^\s,]+)")
 #: Differs from each wanted rule and verdict, which are therefore written again.

@@ -5,11 +5,11 @@ import contextlib
 import logging
 from collections.abc import Sequence
 
-from minik8s._policies.gate import TIMEOUT, announce_proxy
+from minik8s.api.policies.gate import TIMEOUT, announce_proxy
 from minik8s.kubeclient import Client
 from minik8s.kubeclient.informer import Informer, without_managed_fields
-from minik8s.proxy.policies import _backends
-from minik8s.proxy.policies._gate import Gate
+from minik8s.proxy.policies import backends
+from minik8s.proxy.policies.gate import Gate
 from minik8s.proxy.program import ProgramError
 
 log = logging.getLogger(__name__)
@@ -54,13 +54,13 @@ async def enforce(
             if not existed_at_start:
                 await remove_stale_rules(families)
                 await has_policy.wait()
-            from minik8s.proxy.policies._dns import ClusterDns
+            from minik8s.proxy.policies.dns import ClusterDns
             from minik8s.proxy.policies.enforcer import Enforcer, run
 
             dns = ClusterDns(cluster_dns, pod_cidr) if cluster_dns else None
             enforcers = []
             for family in families:
-                name = backend or await _backends.first_usable(family)
+                name = backend or await backends.first_usable(family)
                 enforcers.append(Enforcer(policies, node, interface, family, dns, backend=name, gate=gate))
             await run(enforcers, client, closed=existed_at_start, ingress_address=ingress_address)
 
@@ -76,4 +76,4 @@ async def remove_stale_rules(families: Sequence[int]) -> None:
 async def clean_up(families: Sequence[int] = (4,)) -> None:
     """Remove the NetworkPolicy rules that an earlier proxy left. Raises ProgramError or OSError."""
     for family in families:
-        await _backends.remove_rules(family)
+        await backends.remove_rules(family)

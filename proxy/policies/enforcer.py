@@ -5,16 +5,16 @@ import logging
 import time
 from collections.abc import Mapping, Sequence
 
-from minik8s._policies import standins
+from minik8s.api.policies import standins
 from minik8s.apimachinery.addresses import address
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client
 from minik8s.kubeclient.informer import Informer, key_of
-from minik8s.proxy.iptables import Iptables
-from minik8s.proxy.policies import _backends, _iptables
-from minik8s.proxy.policies._dns import ClusterDns, starting_pod
-from minik8s.proxy.policies._gate import Gate
-from minik8s.proxy.policies._interface import Decisions
+from minik8s.proxy.iptables.commands import Iptables
+from minik8s.proxy.policies import backends, iptables
+from minik8s.proxy.policies.dns import ClusterDns, starting_pod
+from minik8s.proxy.policies.gate import Gate
+from minik8s.proxy.policies.interface import Decisions
 from minik8s.proxy.policies.ruleset import PODS
 from minik8s.proxy.policies.selection import Pod, verdicts
 from minik8s.proxy.sync_runner import run_bounded_frequency
@@ -54,7 +54,7 @@ class Enforcer:
         self._stand_ins: list[standins.StandIn] = []
         self._ingress_address = ""
         self._backend_name = backend
-        self._backend = _backends.BACKENDS[backend].create(family)
+        self._backend = backends.BACKENDS[backend].create(family)
         self._pods: dict[str, Pod] = {}
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._triggered = asyncio.Event()
@@ -126,7 +126,7 @@ class Enforcer:
 
     async def _has_earlier_rules(self) -> bool:
         try:
-            return bool(await _backends.in_force(self._family))
+            return bool(await backends.in_force(self._family))
         except OSError as error:
             log.error("cannot read the NetworkPolicy rules, so they are written anew: %s", error)
             return False
@@ -165,7 +165,7 @@ class Enforcer:
             elif self._has_rules is not False:
                 await self._backend.remove()
             if self._has_rules is None:  # only now, so that a change of back end opens no pod
-                await _backends.remove_rules(self._family, keep=self._backend_name)
+                await backends.remove_rules(self._family, keep=self._backend_name)
             self._has_rules = bool(policies)
             if self._gate is not None:
                 self._gate.record(self._family, covered)
@@ -221,7 +221,7 @@ def _follow_stand_ins(enforcers: Sequence[Enforcer], client: Client, ingress_add
 
 async def remove(tables: Iptables) -> None:
     """Remove the NetworkPolicy rules of the iptables back end."""
-    await _iptables.remove(tables)
+    await iptables.remove(tables)
 
 
 def _strip_to_policy_fields(obj: Object) -> Object:

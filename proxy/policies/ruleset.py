@@ -12,10 +12,10 @@ A pod that is not in the rules yet can talk only to its node, since its policies
 from base64 import b32encode
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from minik8s.proxy.chains import DNS_POLICIES, DNS_POLICIES_JUMP, POLICIES, POLICIES_JUMP
-from minik8s.proxy.policies import _marks
-from minik8s.proxy.policies._dns import PORT, QueryFilter
+from minik8s.proxy.iptables.chains import DNS_POLICIES, DNS_POLICIES_JUMP, POLICIES, POLICIES_JUMP
+from minik8s.proxy.policies import marks
 from minik8s.proxy.policies.addresses import Range, everywhere, networks
+from minik8s.proxy.policies.dns import PORT, QueryFilter
 from minik8s.proxy.policies.selection import Allowed, PodIsolation
 
 INGRESS = "MK8S-INGRESS"
@@ -29,7 +29,7 @@ JUMPS = {
     POLICIES: POLICIES_JUMP,
     DNS_POLICIES: DNS_POLICIES_JUMP,
     _RECEIVED: f"INPUT -j {_RECEIVED}",
-    _RELAYED: f"POSTROUTING -m mark --mark {_marks.RECEIVED:#x}/{_marks.RECEIVED:#x} -j {_RELAYED}",
+    _RELAYED: f"POSTROUTING -m mark --mark {marks.RECEIVED:#x}/{marks.RECEIVED:#x} -j {_RELAYED}",
 }
 #: The chains whose rules change under the same name.
 _FIXED = (*SHARED, DNS_POLICIES)
@@ -50,8 +50,8 @@ def chains(verdicts: Mapping[str, PodIsolation], interface: str = PODS, family: 
     ``verdicts`` maps the IP of each pod on this node to the traffic that its policies allow. ``interface`` is the
     pods' interface on the node; a trailing ``+`` is a wildcard.
     """
-    egress_builder = _Direction("-d", _bits(_marks.EGRESS_ALLOWED), family)
-    ingress_builder = _Direction("-s", _bits(_marks.INGRESS_ALLOWED), family)
+    egress_builder = _Direction("-d", _bits(marks.EGRESS_ALLOWED), family)
+    ingress_builder = _Direction("-s", _bits(marks.INGRESS_ALLOWED), family)
     bits = 32 if family == 4 else 128
     icmp = "icmp" if family == 4 else "ipv6-icmp"
     egress = []
@@ -64,14 +64,14 @@ def chains(verdicts: Mapping[str, PodIsolation], interface: str = PODS, family: 
             # Allow hairpin traffic: a pod that calls itself through a Service.
             hairpins.append(f"-s {ip}/{bits} -d {ip}/{bits} -j RETURN")
     pod_chains = dict(sorted({**egress_builder.chains, **ingress_builder.chains}.items()))
-    mark = _marks.connection_mark([*pod_chains, *egress, *ingress])
+    mark = marks.connection_mark([*pod_chains, *egress, *ingress])
     entry_rules = [
         "-m conntrack --ctdir REPLY -j RETURN",
         f"-p {icmp} -m conntrack --ctstate RELATED -j RETURN",
         f"-m connmark --mark {mark} -j RETURN",
         *hairpins,
         f"-i {interface} -j {EGRESS}",
-        f"-m mark --mark {_bits(_marks.FROM_POD)} -j {EGRESS}",
+        f"-m mark --mark {_bits(marks.FROM_POD)} -j {EGRESS}",
         f"-o {interface} -j {INGRESS}",
         f"-j CONNMARK --set-mark {mark}",
     ]
@@ -80,11 +80,11 @@ def chains(verdicts: Mapping[str, PodIsolation], interface: str = PODS, family: 
         EGRESS: [*egress, "-j DROP"],
         INGRESS: [*ingress, "-j DROP"],
         _RECEIVED: [
-            f"-j MARK --set-xmark {_bits(_marks.RECEIVED)}",
-            f"-i {interface} -j MARK --set-xmark {_bits(_marks.FROM_POD)}",
+            f"-j MARK --set-xmark {_bits(marks.RECEIVED)}",
+            f"-i {interface} -j MARK --set-xmark {_bits(marks.FROM_POD)}",
         ],
         # A tunnel's outer packet would inherit the marks.
-        _RELAYED: [f"-j {POLICIES}", f"-j MARK --set-xmark 0x0/{_marks.RECEIVED | _marks.FROM_POD:#x}"],
+        _RELAYED: [f"-j {POLICIES}", f"-j MARK --set-xmark 0x0/{marks.RECEIVED | marks.FROM_POD:#x}"],
         **pod_chains,
     }
 
@@ -133,7 +133,7 @@ class _Direction:
 
     def _chain(self, prefix: str, rules: list[str]) -> str:
         """Add a chain that is named by the hash of its rules, and return the name."""
-        name = prefix + b32encode(_marks.digest(rules))[:16].decode()
+        name = prefix + b32encode(marks.digest(rules))[:16].decode()
         self.chains[name] = rules
         return name
 

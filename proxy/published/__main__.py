@@ -22,17 +22,17 @@ from typing import Protocol
 from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse
 from minik8s.componentbase.health import HealthServer
-from minik8s.componentbase.host import system
-from minik8s.componentbase.net.listeners import handed_over
 from minik8s.componentbase.options import Logging, Serving
-from minik8s.componentbase.world import enter
-from minik8s.proxy.balancer import Balancer, Restricted
+from minik8s.net.listeners import handed_over
 from minik8s.proxy.endpoint import Endpoint
-from minik8s.proxy.published._connections import Connections
-from minik8s.proxy.published._handover import Handover
-from minik8s.proxy.published._splice import SplicingRelay
+from minik8s.proxy.published.connections import Connections
+from minik8s.proxy.published.handover import Handover
 from minik8s.proxy.published.network import Network
-from minik8s.proxy.relay import TcpRelay, UdpRelay
+from minik8s.proxy.published.splice import SplicingRelay
+from minik8s.proxy.userspace.balancer import Balancer, Restricted
+from minik8s.proxy.userspace.relay import TcpRelay, UdpRelay
+from minik8s.util.host import system
+from minik8s.util.world import enter
 
 #: By then the NodePorts have taken the listeners that they inherit.
 _INHERITANCE_SECONDS = 30.0

@@ -1,17 +1,18 @@
 """Relays a rootless cluster's outbound traffic: a rule redirects it here, and it is sent on from the host's network.
 
-TCP (:mod:`._tcp`) and UDP (:mod:`._udp`) go to their original destination. Other protocols, such as ping, are not
+TCP (:mod:`.tcp`) and UDP (:mod:`.udp`) go to their original destination. Other protocols, such as ping, are not
 relayed.
 """
 
 import contextlib
 import socket
 
-from minik8s.componentbase.linux.conntrack import Conntrack
-from minik8s.proxy.published import _tcp, _udp
-from minik8s.proxy.published._connections import Connections
-from minik8s.proxy.published._packets import IcmpSender
+from minik8s.proxy.published import udp
+from minik8s.proxy.published.connections import Connections
 from minik8s.proxy.published.network import Network
+from minik8s.proxy.published.packets import IcmpSender
+from minik8s.proxy.published.tcp import HANDOVER_NAME, TcpEgress, raw_socket
+from minik8s.util.linux.conntrack import Conntrack
 
 
 class _Egress:
@@ -35,9 +36,9 @@ async def start_egress(network: Network, port: int, connections: Connections | N
         icmp = stack.enter_context(contextlib.closing(await network.call(IcmpSender)))
         conntrack = stack.enter_context(await network.call(Conntrack))
         connections.conntrack = conntrack
-        raw = await network.call(lambda: _tcp.raw_socket(port))
-        tcp = take(_tcp.HANDOVER_NAME) or await network.listen(socket.SOCK_STREAM, "0.0.0.0", port)
-        stack.callback(_tcp.TcpEgress(tcp, raw, icmp, conntrack, connections).close)
-        udp = take(_udp.HANDOVER_NAME) or await network.listen(socket.SOCK_DGRAM, "0.0.0.0", port)
-        stack.callback(_udp.UdpEgress(udp, icmp, conntrack, connections.poller, connections.handover).close)
+        raw = await network.call(lambda: raw_socket(port))
+        tcp = take(HANDOVER_NAME) or await network.listen(socket.SOCK_STREAM, "0.0.0.0", port)
+        stack.callback(TcpEgress(tcp, raw, icmp, conntrack, connections).close)
+        datagrams = take(udp.HANDOVER_NAME) or await network.listen(socket.SOCK_DGRAM, "0.0.0.0", port)
+        stack.callback(udp.UdpEgress(datagrams, icmp, conntrack, connections.poller, connections.handover).close)
         return [_Egress(stack.pop_all())]

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
 from typing import Any, TypeVar
 
-from minik8s.componentbase.linux import netns
-from minik8s.componentbase.world import World
+from minik8s.util.linux import netns
+from minik8s.util.world import World
 
 T = TypeVar("T")
 

@@ -12,8 +12,8 @@ from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import Client, Config
 from minik8s.kubeclient.events import EventRecorder
 from minik8s.kubeclient.informer import Informer, without_managed_fields
-from minik8s.proxy.relay import TcpRelay, UdpRelay
 from minik8s.proxy.service import service_ports
+from minik8s.proxy.userspace.relay import TcpRelay, UdpRelay
 
 log = logging.getLogger(__name__)
 

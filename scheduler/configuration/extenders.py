@@ -24,10 +24,10 @@ from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.scheduler.algorithm import Algorithm
 from minik8s.scheduler.binding import PodWriter
 from minik8s.scheduler.configuration import schema
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 
 log = logging.getLogger(__name__)
 

@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from minik8s.scheduler.configuration.arguments import FitArguments, Ratio, ScoringStrategy
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeFilter, NodeScore
-from minik8s.scheduler.node import NodeInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import MAX_SCORE, ClusterView, NodeFilter, NodeScore
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.plugins.resources_fit import NodeResourcesFit
-from minik8s.scheduler.pod import PodInfo
 
 _MAX_SHAPE_SCORE = 10
 

@@ -12,16 +12,16 @@ from minik8s.scheduler.configuration.arguments import (
 )
 from minik8s.scheduler.configuration.fit import ConfiguredFit
 from minik8s.scheduler.configuration.schema import Configuration, Plugins, Profile
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection
-from minik8s.scheduler.node import NodeInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, NodeScore, Plugin, Rejection
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.plugins import VOLUME_PLUGINS, default_plugins
 from minik8s.scheduler.plugins.dynamic_resources import DynamicResources
 from minik8s.scheduler.plugins.interpod_affinity import InterPodAffinity
 from minik8s.scheduler.plugins.node_affinity import NodeAffinity
 from minik8s.scheduler.plugins.resources_fit import NodeResourcesFit
 from minik8s.scheduler.plugins.topology_spread import DefaultSelectors, PodTopologySpread
-from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.volumes import Storage
 
 #: Plugins that are built into the scheduler: a profile may name them but not disable them.

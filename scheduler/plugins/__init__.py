@@ -1,7 +1,7 @@
 """The default profile: upstream's plugins, in upstream's order, with upstream's weights."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.scheduler.framework import Plugin
+from minik8s.scheduler.framework.interface import Plugin
 from minik8s.scheduler.plugins.dynamic_resources import DynamicResources
 from minik8s.scheduler.plugins.image_locality import ImageLocality
 from minik8s.scheduler.plugins.interpod_affinity import InterPodAffinity

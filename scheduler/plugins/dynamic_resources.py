@@ -7,15 +7,16 @@ from collections.abc import Container, Coroutine, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from minik8s.apimachinery import meta, resourceclaims
+from minik8s.api import resourceclaims
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.scheduler.devices import DeviceReservation, Devices, PendingClaim, deallocate
 from minik8s.scheduler.diagnosis import FitError
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, proportional
-from minik8s.scheduler.node import NodeInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, proportional
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.plugins.node_affinity import node_selector_matcher
-from minik8s.scheduler.pod import PodInfo
 
 if TYPE_CHECKING:  # imported at run time only for pods with claims
     from minik8s.scheduler.plugins.devices.allocator import Allocator

@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeScore, Plugin
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.interface import MAX_SCORE, ClusterView, NodeScore, Plugin
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 
 _MIB = 1024 * 1024
 _MINIMUM = 23 * _MIB

@@ -8,10 +8,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from minik8s.scheduler.affinity import PodAffinityTerm
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.pod_counter import PodCounters
 
 _NAME = "InterPodAffinity"

@@ -3,12 +3,13 @@
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from minik8s.apimachinery import nodeaffinity, v1
+from minik8s.api import nodeaffinity
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, proportional
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, proportional
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 
 Matcher = Callable[[NodeInfo], bool]
 

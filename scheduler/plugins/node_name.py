@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, Plugin, Rejection
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 
 _MISMATCH = Rejection("NodeName", "node(s) didn't match the requested node name", resolvable=False)
 

@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
-from minik8s.scheduler.node import NodeInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, Plugin, Rejection
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.plugins.taints import tolerated
-from minik8s.scheduler.pod import PodInfo
 
 _TAINT = ("node.kubernetes.io/unschedulable", "", "NoSchedule")
 _CORDONED = Rejection("NodeUnschedulable", "node(s) were unschedulable", resolvable=False)

@@ -3,12 +3,19 @@
 from collections.abc import Sequence
 from typing import Any
 
+from minik8s.api.tolerations import tolerates
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.apimachinery.tolerations import tolerates
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, proportional_reversed
-from minik8s.scheduler.node import NodeInfo, Taint
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import (
+    ClusterView,
+    NodeFilter,
+    NodeScore,
+    Plugin,
+    Rejection,
+    proportional_reversed,
+)
+from minik8s.scheduler.framework.node import NodeInfo, Taint
+from minik8s.scheduler.framework.pod import PodInfo
 
 _NAME = "TaintToleration"
 _HARD = ("NoSchedule", "NoExecute")

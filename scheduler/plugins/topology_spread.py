@@ -15,12 +15,12 @@ import orjson
 
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.apimachinery.selectors import Requirement, Selector, from_label_selector
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
-from minik8s.scheduler.node import ZONE_LABEL, NodeInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
+from minik8s.scheduler.framework.node import ZONE_LABEL, NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.plugins.node_affinity import Matcher, required_matcher
 from minik8s.scheduler.plugins.taints import untolerated
-from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.pod_counter import PodCounter, PodCounters
 
 _NAME = "PodTopologySpread"

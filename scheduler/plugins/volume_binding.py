@@ -2,13 +2,14 @@
 
 from typing import Any
 
-from minik8s.apimachinery import meta, quantity, volumes
+from minik8s.api import volumes
+from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, Plugin, Rejection
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.volumes import Reservation, Storage
 
 _NAME = "VolumeBinding"

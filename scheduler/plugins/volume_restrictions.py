@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable
 
-from minik8s.apimachinery import volumes
+from minik8s.api import volumes
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, Plugin, Rejection
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.volumes import Storage
 
 _NAME = "VolumeRestrictions"

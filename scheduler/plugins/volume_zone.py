@@ -1,10 +1,11 @@
 """The VolumeZone plugin: restricts a pod to the zones and regions in its volumes' labels."""
 
-from minik8s.apimachinery import meta, volumes
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
-from minik8s.scheduler.node import REGION_LABEL, ZONE_LABEL, NodeInfo
-from minik8s.scheduler.pod import PodInfo
+from minik8s.api import volumes
+from minik8s.apimachinery import meta
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, Plugin, Rejection
+from minik8s.scheduler.framework.node import REGION_LABEL, ZONE_LABEL, NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.volumes import Storage
 
 _NAME = "VolumeZone"

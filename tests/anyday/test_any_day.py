@@ -21,7 +21,7 @@ CHOSEN = (
     "tests/controllers/certificates",
     "tests/controllers/test_cronjob.py",
     "tests/controllers/test_job.py",
-    "tests/controllers/test_nodehealth.py",
+    "tests/controllers/util/test_nodehealth.py",
     "tests/kubelet/container",
     "tests/kubelet/kuberuntime",
     "tests/kubelet/pleg",

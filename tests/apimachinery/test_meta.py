@@ -5,7 +5,7 @@ import uuid
 from typing import Any
 
 from minik8s.apimachinery import meta
-from minik8s.componentbase.world import World
+from minik8s.util.world import World
 
 
 def test_timestamps_are_rfc3339_in_utc() -> None:

@@ -3,7 +3,7 @@
 import itertools
 
 from minik8s.apiserver import timeslice
-from minik8s.componentbase import preemption
+from minik8s.util import preemption
 
 CHECKPOINTS_A_SLICE = 10
 

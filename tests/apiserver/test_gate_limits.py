@@ -8,7 +8,7 @@ from contextlib import suppress
 import pytest
 
 from minik8s.apiserver.admission.plugins import configurations
-from minik8s.apiserver.authentication import _config
+from minik8s.apiserver.authentication import config
 from minik8s.componentbase import upstream
 from minik8s.componentbase.health import HealthServer
 from tests.apiserver.conftest import ANY_STORE
@@ -205,7 +205,7 @@ def test_egress_selector_is_refused():
     jwt = {"issuer": issuer, "claimMappings": {"username": {"claim": "sub", "prefix": ""}}}
     document = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "AuthenticationConfiguration", "jwt": [jwt]}
     with pytest.raises(ValueError, match="egressSelectorType is not supported"):
-        _config.parse(json.dumps(document).encode(), "config", ())
+        config.parse(json.dumps(document).encode(), "config", ())
 
 
 @ANY_STORE

@@ -8,8 +8,8 @@ import pytest
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import by_kind
-from minik8s.apiserver.admission._imagepolicy import ImagePolicyWebhook
 from minik8s.apiserver.admission.chain import Attributes
+from minik8s.apiserver.admission.imagepolicy import ImagePolicyWebhook
 from minik8s.apiserver.authentication.user import User
 from tests.apiserver.authentication import identity_server
 from tests.apiserver.conftest import ANY_STORE, Api, http_client

@@ -12,7 +12,7 @@ import pytest
 
 from minik8s.apiserver.handlers.subresources import pages
 from minik8s.apiserver.handlers.subresources.links import MAX_TAG, Links, Rewriter
-from minik8s.componentbase.net.httpstream import HttpError
+from minik8s.net.httpstream import HttpError
 
 PREFIX = "/api/v1/namespaces/default/services/web/proxy"
 LINKS = Links(PREFIX, "10.1.2.3:8080", "localhost:8001")

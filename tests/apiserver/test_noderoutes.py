@@ -4,10 +4,10 @@ from unittest import mock
 
 import pytest
 
-from minik8s.apimachinery import hollow, podnetworks
+from minik8s.api import hollow, podnetworks
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authorization.roles import RoleBinding
-from minik8s.apiserver.poststarthooks import _noderoutes
+from minik8s.apiserver.poststarthooks import noderoutes
 from minik8s.apiserver.poststarthooks.rbac import AUTOUPDATE, binding_object
 
 
@@ -39,5 +39,5 @@ async def test_binding_is_deleted_once_obsolete(stored: Object, nodes: list[Obje
         "clusterrolebindings": mock.Mock(decode_entry=lambda _: stored, store=mock.AsyncMock()),
         "nodes": mock.Mock(decode_entry=lambda entry: entry, cache=mock.Mock(entries=lambda: nodes)),
     }
-    await _noderoutes.retire(mock.Mock(endpoint=lambda _, plural: endpoints[plural]))
+    await noderoutes.retire(mock.Mock(endpoint=lambda _, plural: endpoints[plural]))
     assert endpoints["clusterrolebindings"].store.delete.called == is_deleted

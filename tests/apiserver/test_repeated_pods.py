@@ -4,9 +4,9 @@ import copy
 
 import pytest
 
+from minik8s.api.validation.pod_rules import validate_pod_spec
 from minik8s.apimachinery.apply import FieldManager
 from minik8s.apimachinery.schema import schema_of_kind
-from minik8s.apimachinery.validation.pod_rules import validate_pod_spec
 
 SPEC = {
     "restartPolicy": "Always",

@@ -20,9 +20,9 @@ from minik8s.apiserver.protobuf import decode_body
 from minik8s.apiserver.protobuf.encode import encode_body
 from minik8s.apiserver.storage import Store
 from minik8s.apiserver.timeslice import Account, ClientGone, as_server_work, set_direct, sliced
-from minik8s.componentbase.formats import yamlwriter
-from minik8s.componentbase.preemption import checkpoint, checkpointed, uninterrupted
-from minik8s.componentbase.world import World, enter
+from minik8s.util.formats import yamlwriter
+from minik8s.util.preemption import checkpoint, checkpointed, uninterrupted
+from minik8s.util.world import World, enter
 from tests.apiserver.slices import CHECKPOINTS_A_SLICE, count_time
 
 

@@ -1,4 +1,4 @@
-"""Each use of uvicorn's undocumented attributes by ``server`` and ``componentbase.net.connection``, against a real uvicorn.
+"""Each use of uvicorn's undocumented attributes by ``server`` and ``componentbase.serving.connection``, against a real uvicorn.
 
 Run these before widening the version bound on uvicorn. ``test_server`` covers two more: ``Protocol.scope`` for slow
 request heads, and ``cycle.disconnected`` for a closing connection.
@@ -16,7 +16,7 @@ from minik8s.apiserver.encoding.pieces import Pieces
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 from minik8s.apiserver.serving import server
-from minik8s.componentbase.net.connection import MAX_HEAD_BYTES, listen
+from minik8s.componentbase.serving.connection import MAX_HEAD_BYTES, listen
 from tests.waiting import eventually_async
 
 GET = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"

@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.cluster.operations import probe
-from minik8s.cluster.operations.probe import _objects
+from minik8s.cluster.operations.probe import objects
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 from minik8s.testing.cluster import KubectlError
@@ -93,8 +93,8 @@ def test_every_step_passes_beside_a_quota_and_a_default_deny_policy(cluster, pro
 
 @pytest.mark.native_only
 def test_refused_steps_are_skipped_and_an_abandoned_namespace_is_removed(cluster, provider, monkeypatch):
-    monkeypatch.setattr(_objects, "LIFETIME", 1)
-    abandoned = cluster.apply(_objects.namespace("mk8s-doctor-killed", needs_root=False))[0]
+    monkeypatch.setattr(objects, "LIFETIME", 1)
+    abandoned = cluster.apply(objects.namespace("mk8s-doctor-killed", needs_root=False))[0]
     cluster.wait_until(lambda: time.time() > meta.parse_time(abandoned["metadata"]["creationTimestamp"]) + 2)
     with pod_policy(cluster, "false"):
         report = run(provider)
@@ -105,7 +105,7 @@ def test_refused_steps_are_skipped_and_an_abandoned_namespace_is_removed(cluster
 
 @pytest.mark.native_only
 def test_the_first_failure_ends_the_probe_and_says_what_it_saw(cluster, provider, monkeypatch):
-    monkeypatch.setattr(_objects, "_WRITE_AND_READ", "echo x >/dev/full")
+    monkeypatch.setattr(objects, "_WRITE_AND_READ", "echo x >/dev/full")
     report = run(provider)
     assert [result.step for result in report.results] == ["write", "scheduling", "volume"]
     assert report.failure.detail.startswith("the pod for node-1 is Failed\nError: sh: ")

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.kubeclient.config.kubeconfig import Config
 from tests.apiserver.harness import REPOSITORY
 from tests.cli.conftest import MK8S, POD_STATUS, Commands
 from tests.cli.tables import without_ages

@@ -13,7 +13,7 @@ import pytest
 
 from minik8s.cli.envtest import assets
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import system
+from minik8s.util.host import system
 from tests.apiserver.harness import Pki, Process
 from tests.ports import free_ports
 from tests.security import sockets
@@ -112,7 +112,7 @@ def test_faults_strike_only_watches_and_are_reported_at_the_end(envtest, stack, 
 
 @pytest.mark.linux
 def test_the_report_of_faults_reaches_a_suite_that_discards_the_servers_output(tmp_path):
-    launcher = [sys.executable, "-m", "minik8s.cli.envtest._faults", "{}", "--node", str(tmp_path / "log"), "true"]
+    launcher = [sys.executable, "-m", "minik8s.cli.envtest.faults", "{}", "--node", str(tmp_path / "log"), "true"]
     suite = "import subprocess, sys; subprocess.run(sys.argv[1:], stderr=subprocess.DEVNULL)"
     output = subprocess.run([sys.executable, "-c", suite, *launcher], capture_output=True, text=True, check=True).stderr
     expected = r"mk8s envtest: no fault was injected with seed (\d+)\nTo repeat: mk8s envtest --faults=\1 --node\n"

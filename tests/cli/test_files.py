@@ -13,8 +13,8 @@ from minik8s.cli.__main__ import main
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import manifests
 from minik8s.cli.util.errors import CliError
-from minik8s.componentbase.formats import reader
 from minik8s.testing import objects
+from minik8s.util.formats import reader
 from tests.cli.conftest import MK8S, Commands
 
 CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\n"

@@ -20,7 +20,7 @@ import pytest
 import yaml
 
 from minik8s.cli.__main__ import main
-from minik8s.componentbase.host import userfile
+from minik8s.util.host import userfile
 from tests.cli.conftest import KUBECTL, NEEDS_KNOWN_KUBECTL
 from tests.cli.pairs.running import RunningServer
 from tests.cli.pairs.server import without_empty

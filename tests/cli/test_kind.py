@@ -13,8 +13,8 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from minik8s.cli._kind import action, commands
-from minik8s.cli._kind.main import main
+from minik8s.cli.kind import action, commands
+from minik8s.cli.kind.main import main
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import launcher
 from minik8s.cluster.state.home import Home

@@ -11,7 +11,7 @@ import pytest
 from minik8s.cli.flags import flags_of, parse
 from minik8s.cli.table import CONNECTION
 from minik8s.cli.util.environment import environment_with_context
-from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.kubeclient.config.kubeconfig import Config
 
 
 def write_kubeconfig(path: Path, *names: str) -> None:

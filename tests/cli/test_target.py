@@ -19,7 +19,7 @@ from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection, target
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import roots
+from minik8s.util.host import roots
 from tests.conftest import REPOSITORY
 from tests.production import recording_server
 

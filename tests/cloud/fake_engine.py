@@ -3,7 +3,7 @@
 import io
 import tarfile
 
-from minik8s.cloud._docker import DockerCloud
+from minik8s.cloud.docker import DockerCloud
 
 OWN = {"Image": "sha256:1", "Config": {"Image": "ours"}, "NetworkSettings": {"Networks": {"cluster": {}}}}
 

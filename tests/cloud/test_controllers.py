@@ -9,9 +9,9 @@ import pytest
 import pytest_asyncio
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cloud._ownership import trim
 from minik8s.cloud.local import LocalCloud
 from minik8s.cloud.nodes import UNINITIALIZED, CloudNodeController
+from minik8s.cloud.ownership import trim
 from minik8s.cloud.provider import CloudError, Instance, require_loopback_client
 from minik8s.cloud.services import FINALIZER, ServiceController
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory

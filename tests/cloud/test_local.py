@@ -9,12 +9,12 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from minik8s.apimachinery import sourceranges
+from minik8s.api import sourceranges
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud import local
 from minik8s.cloud.local import LocalCloud
 from minik8s.cloud.provider import CloudError, Unservable
-from minik8s.componentbase.linux import netns
+from minik8s.util.linux import netns
 
 
 def service(name: str = "web", port: int = 80, **spec: Any) -> Object:

@@ -1,6 +1,6 @@
 """Which LoadBalancer Services answer at the machines' own addresses."""
 
-from minik8s.cloud._machineports import MachinePorts
+from minik8s.cloud.machineports import MachinePorts
 
 PORTS = MachinePorts({22, 6443}, ["10.64.0.0/16"])
 

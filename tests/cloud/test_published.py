@@ -1,6 +1,6 @@
 """Publishing NodePorts, against a real API server and a fake engine."""
 
-from minik8s.cloud._published import PortPublisher
+from minik8s.cloud.published import PortPublisher
 from minik8s.cloud.services import ServiceController
 from minik8s.kubeclient import Client, Config, InformerFactory
 from tests.cloud.fake_engine import FakeEngine, cloud, nodes, service

@@ -5,8 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.cri.shim import syscalls
+from minik8s.util.linux.rtnetlink import Rtnetlink
 
 
 def leave_the_network() -> None:

@@ -18,7 +18,8 @@ from pathlib import Path
 
 import yaml
 
-from minik8s.apimachinery import meta, restarts
+from minik8s.api import restarts
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.patch import MERGE_PATCH
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory
 from tests.comparisons import pod_surroundings, pods, status_order

@@ -24,9 +24,9 @@ from google.protobuf.json_format import MessageToDict
 
 from minik8s.apimachinery import meta
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
-from minik8s.kubelet.csi import attachments
+from minik8s.kubelet.volumes.csi import attachments
 from tests.controllers.upstream.snapshot import _flow
-from tests.kubelet.csi.driver import NodeDriver
+from tests.kubelet.volumes.csi.driver import NodeDriver
 from tests.waiting import eventually_async
 
 STEPS = ("object", "driver", "create", "patch", "manifest", "command", "event", "break", "attach")

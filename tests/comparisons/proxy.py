@@ -18,9 +18,9 @@ from pathlib import Path
 from random import Random
 
 from minik8s.apimachinery.meta import Object
-from minik8s.proxy.balancer import Balancer
 from minik8s.proxy.endpoint import Endpoint
-from minik8s.proxy.relay import TcpRelay
+from minik8s.proxy.userspace.balancer import Balancer
+from minik8s.proxy.userspace.relay import TcpRelay
 from tests.apiserver.harness import ApiServer, Process
 from tests.comparisons.clusters import leave_the_network
 from tests.comparisons.comparison import Comparison, Difference, Script, Targets

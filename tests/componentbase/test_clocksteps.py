@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from minik8s.componentbase import clocksteps
-from minik8s.componentbase.world import World
+from minik8s.util.world import World
 
 
 def test_listeners_hear_of_each_step_once_and_waits_leave_it_out(monkeypatch):

@@ -11,8 +11,9 @@ import urllib.request
 
 import pytest
 
-from minik8s.componentbase import liveness, wait
+from minik8s.componentbase import liveness
 from minik8s.componentbase.process import first_failure
+from minik8s.util import wait
 
 PROGRAM = """
 import asyncio, signal, sys, threading, time

@@ -7,8 +7,8 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.controllers.nodehealth import UNREACHABLE
 from minik8s.controllers.storagemigration import is_true
+from minik8s.controllers.util.nodehealth import UNREACHABLE
 from minik8s.kubeclient import ApiError, Client
 from tests.apiserver.extensions.made import definition, instance, version
 from tests.apiserver.harness import ApiServer

@@ -1,13 +1,13 @@
 import orjson
 import pytest
 
+from minik8s.api.nodeaffinity import matches
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.nodeaffinity import matches
 from minik8s.controllers.daemonset.backoff import FailedPodBackoff
 from minik8s.controllers.daemonset.placement import make_pod, should_run, target_of, tolerations
 from minik8s.controllers.daemonset.plan import reconcile
-from minik8s.controllers.history import make
+from minik8s.controllers.util.history import make
 from tests.controllers.daemonsets import daemon, daemon_set, nodes, taint
 from tests.controllers.objects import NOW, node, template
 

@@ -4,9 +4,9 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.cron import Schedule
-from minik8s.controllers import nodehealth
 from minik8s.controllers.cronjob import plan as cronjobs
 from minik8s.controllers.persistentvolumes.plan import Bind, Unbind, claim_status, mismatch, volume_step
+from minik8s.controllers.util import nodehealth
 from tests.controllers.cronjobs import NOW, cronjob, job
 from tests.controllers.objects import node, pod, stamp
 from tests.controllers.owners import graph, judged, thing, waiting

@@ -8,8 +8,8 @@ import pytest
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.deployment import revision, status, strategy, template
-from minik8s.controllers.deployment._rollback import requested_rollback
 from minik8s.controllers.deployment.plan import Plan, reconcile
+from minik8s.controllers.deployment.rollback import requested_rollback
 from minik8s.controllers.deployment.strategy import replicas_of
 from tests.controllers.objects import NOW, deployment, metadata, stamp
 from tests.controllers.objects import template as pod_template

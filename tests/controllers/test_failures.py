@@ -5,7 +5,6 @@ import contextlib
 
 import pytest_asyncio
 
-from minik8s.componentbase import wait
 from minik8s.componentbase.process import first_failure
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.options import Options
@@ -13,6 +12,7 @@ from minik8s.controllers.statefulset.controller import StatefulSetController
 from minik8s.diagnosis import diagnose, survey
 from minik8s.kubeclient import Client, Config, InformerFactory, failureevents
 from minik8s.kubeclient.informer import key_of
+from minik8s.util import wait
 from tests.waiting import eventually_async
 
 

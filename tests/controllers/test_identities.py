@@ -15,7 +15,8 @@ import pytest
 import pytest_asyncio
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from minik8s.apimachinery import bootstraptokens, meta
+from minik8s.api import bootstraptokens
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import registry
 from minik8s.kubeclient import ApiError, Client, Config

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds._job_status import validate_job_status
+from minik8s.apiserver.registry.batch.job_status import validate_job_status
 from minik8s.controllers.job import failure, indexes
 from minik8s.controllers.job.plan import end_of, reconcile
 from minik8s.controllers.job.pod import FINALIZER, INDEX, make

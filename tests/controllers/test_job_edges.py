@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.apimachinery import meta
-from minik8s.apiserver.registry.kinds._job_status import validate_job_status
+from minik8s.apiserver.registry.batch.job_status import validate_job_status
 from minik8s.controllers.job import failure
 from minik8s.controllers.job.backoff import FAILURES
 from minik8s.controllers.job.plan import end_of, reconcile

@@ -4,10 +4,10 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.controllers import replicaset
-from minik8s.controllers.expectations import TIMEOUT, ControllerExpectations
 from minik8s.controllers.loop import Context
 from minik8s.controllers.options import Options
-from minik8s.controllers.podindex import Pod
+from minik8s.controllers.util.expectations import TIMEOUT, ControllerExpectations
+from minik8s.controllers.util.podindex import Pod
 from minik8s.kubeclient import Client, Config, InformerFactory
 from tests.controllers.objects import NOW, deployment, pod, rejected, replica_set, stamp
 

@@ -2,9 +2,9 @@
 
 import pytest
 
+from minik8s.api.resourcequota import Evaluator, evaluators, total
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.quantity import parse
-from minik8s.apimachinery.resourcequota import Evaluator, evaluators, total
 from minik8s.controllers.resourcequota import is_lower, named_kinds, same, status
 
 NOW = 1_000_000.0

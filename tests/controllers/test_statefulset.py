@@ -7,9 +7,9 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.controllers.history import make, obsolete
 from minik8s.controllers.statefulset import identity, retention
 from minik8s.controllers.statefulset.plan import Plan, reconcile
+from minik8s.controllers.util.history import make, obsolete
 from tests.controllers.objects import NOW, metadata, pod, rejected
 from tests.controllers.statefulsets import stateful_set
 

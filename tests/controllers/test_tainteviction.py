@@ -26,7 +26,7 @@ async def test_each_taint_without_a_time_is_tolerated_from_when_it_appeared(monk
     assert not await is_evicted_at(1000)
     taints.append({"key": "new", "effect": "NoExecute"})
     assert not await is_evicted_at(2000)
-    monkeypatch.setattr("minik8s.componentbase.world.MACHINE.clock_steps", lambda: 5000)  # which counts for nothing
+    monkeypatch.setattr("minik8s.util.world.MACHINE.clock_steps", lambda: 5000)  # which counts for nothing
     assert [await is_evicted_at(now) for now in (7000, 7059, 7060)] == [False, False, True]
 
 
@@ -38,7 +38,7 @@ async def test_a_step_of_the_clock_does_not_change_a_devices_toleration(monkeypa
     controller._taints = lambda _: [{"key": "broken", "effect": "NoExecute", "timeAdded": "1970-01-01T00:10:00Z"}]
     controller._evict = AsyncMock()
     for age, stepped in ((10, 0), (59, step), (60, step)):
-        monkeypatch.setattr("minik8s.componentbase.world.MACHINE.clock_steps", Mock(return_value=stepped))
+        monkeypatch.setattr("minik8s.util.world.MACHINE.clock_steps", Mock(return_value=stepped))
         controller.clock = Mock(return_value=600 + age + stepped)
         await controller.reconcile("n/p")
         assert controller._evict.called == (age == 60)

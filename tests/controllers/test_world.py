@@ -4,10 +4,10 @@ import asyncio
 from datetime import UTC, datetime
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import World
 from minik8s.controllers.component import run
 from minik8s.controllers.options import read
 from minik8s.kubeclient import Client, Config
+from minik8s.util.world import World
 from tests.apiserver.harness import ApiServer
 
 SECONDS = 60.0

@@ -7,9 +7,9 @@ from unittest import mock
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.diagnosis import Ref, Url, diagnose, survey, trace_request
-from minik8s.diagnosis._facts import machine, requests, store
-from minik8s.diagnosis._sockets import Socket, Sockets
+from minik8s.diagnosis.facts import machine, requests, store
 from minik8s.diagnosis.reader import Reader
+from minik8s.diagnosis.sockets import Socket, Sockets
 from minik8s.kubeclient.discovery import ApiResource
 from tests.diagnosis.objects import NOW
 
@@ -97,7 +97,7 @@ def ask(*parts, code=200, resolves=("192.0.2.1",), connection_error="", listenin
         mock.patch.object(store, "current_world", return_value=SimpleNamespace(time=lambda: NOW)),
         mock.patch.object(requests, "_resolve", mock.AsyncMock(return_value=list(resolves))),
         mock.patch.object(requests, "_connect", mock.AsyncMock(return_value=connection_error)),
-        mock.patch.object(machine, "_sockets", mock.AsyncMock(return_value=sockets)),
+        mock.patch.object(machine, "sockets", mock.AsyncMock(return_value=sockets)),
         mock.patch.object(machine, "_lacks_route", mock.AsyncMock(return_value=not is_routed)),
         mock.patch.object(requests, "_get", mock.AsyncMock(return_value=code)),
     ):

@@ -4,7 +4,7 @@ from unittest import mock
 
 import pytest
 
-from minik8s.diagnosis._facts import machine
+from minik8s.diagnosis.facts import machine
 from tests.diagnosis.cases import on_one_machine
 from tests.diagnosis.memory import ago, ask, crashed, ended, event, mounting, obj, pending, pod, service, workload
 

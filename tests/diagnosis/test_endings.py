@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.apimachinery import endedby
-from minik8s.apimachinery.endedby import EndedBy
+from minik8s.api import endedby
+from minik8s.api.endedby import EndedBy
 from tests.diagnosis.memory import ago, ask, crashed, ended, event, node, pod
 
 RUN = "native://1"

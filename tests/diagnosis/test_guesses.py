@@ -5,7 +5,7 @@ import re
 import pytest
 
 from minik8s.diagnosis import ComponentState
-from minik8s.diagnosis._rules.table import RULES, Role
+from minik8s.diagnosis.rules.table import RULES, Role
 from tests.diagnosis import cases
 from tests.diagnosis.memory import (
     app,

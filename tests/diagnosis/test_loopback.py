@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from minik8s.diagnosis import Url
-from minik8s.diagnosis._facts import requests
+from minik8s.diagnosis.facts import requests
 from tests.diagnosis.memory import app, ask, gateway, http_route, ingress, pod, service
 
 

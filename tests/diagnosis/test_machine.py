@@ -5,8 +5,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from minik8s.diagnosis._facts import machine
-from minik8s.diagnosis._sockets import Socket
+from minik8s.diagnosis.facts import machine
+from minik8s.diagnosis.sockets import Socket
 from tests.diagnosis.memory import app, ask, crashed, event, flat, pod
 
 

@@ -1,6 +1,6 @@
 import pytest
 
-from minik8s.diagnosis._facts import podspec
+from minik8s.diagnosis.facts import podspec
 
 
 @pytest.mark.parametrize("kind", ["initContainers", "containers", "ephemeralContainers"])

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from minik8s._images.references import parse
+from minik8s.images.references import parse
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.cri.native.imagestore import registry
 from minik8s.kubelet.cri.native.imagestore.hosts import Endpoint

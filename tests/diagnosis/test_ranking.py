@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.diagnosis._facts import federation
+from minik8s.diagnosis.facts import federation
 from minik8s.kubeclient.federation import API_VERSION, MANAGED_BY, MANAGED_BY_LABEL, NAMESPACE
 from tests.diagnosis import cases, memory
 from tests.diagnosis.memory import (

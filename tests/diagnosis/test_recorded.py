@@ -8,7 +8,7 @@ import textwrap
 
 import pytest
 
-from minik8s.diagnosis._rules.table import RULES
+from minik8s.diagnosis.rules.table import RULES
 from tests.diagnosis import cases, recorded
 from tests.diagnosis.memory import ask, blocked, conditions, crashed, ended, node, obj, pod, warned, workload
 

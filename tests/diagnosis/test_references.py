@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from minik8s.diagnosis import Finding
-from minik8s.diagnosis._facts import certificates, logs
+from minik8s.diagnosis.facts import certificates, logs
 from minik8s.diagnosis.records import parse
 from tests.diagnosis import memory
 from tests.diagnosis.objects import NOW, pod

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.cli._localcluster import componentstates
+from minik8s.cli.localcluster import componentstates
 from minik8s.diagnosis import ComponentState
 from minik8s.diagnosis.walk import diagnose_components
 

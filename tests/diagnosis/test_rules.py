@@ -2,15 +2,16 @@
 
 import pytest
 
-from minik8s.apimachinery import meta, nodeverdicts
+from minik8s.api import nodeverdicts
+from minik8s.apimachinery import meta
 from minik8s.diagnosis import Diagnosis, Finding, Ref, pods, workloads
-from minik8s.diagnosis._facts.cluster import Node, Other
-from minik8s.diagnosis._facts.network import Backends
-from minik8s.diagnosis._facts.pods import Pod
-from minik8s.diagnosis._facts.store import Facts
-from minik8s.diagnosis._ranking import judge
+from minik8s.diagnosis.facts.cluster import Node, Other
+from minik8s.diagnosis.facts.network import Backends
+from minik8s.diagnosis.facts.pods import Pod
+from minik8s.diagnosis.facts.store import Facts
+from minik8s.diagnosis.ranking import judge
 from minik8s.scheduler.diagnosis import FitError
-from minik8s.scheduler.framework import Rejection
+from minik8s.scheduler.framework.interface import Rejection
 
 NOW = 1_800_000_000.0
 FULL = Rejection("NodeResourcesFit", "Insufficient cpu", resolvable=True)

@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.diagnosis import _ranking
-from minik8s.diagnosis._rules.table import RULES, Role, observe
+from minik8s.diagnosis import ranking
+from minik8s.diagnosis.rules.table import RULES, Role, observe
 from tests.diagnosis.cases import CASES, Options
 from tests.diagnosis.memory import ask, flat
 
@@ -14,7 +14,7 @@ def run(monkeypatch):
 
     def run(cluster):
         observed = []
-        monkeypatch.setattr(_ranking, "observe", lambda vertex: observed.extend(made := observe(vertex)) or made)
+        monkeypatch.setattr(ranking, "observe", lambda vertex: observed.extend(made := observe(vertex)) or made)
         parts = flat(cluster)
         options = next((each.options for each in parts if isinstance(each, Options)), {})
         return ask(parts, **options).text(), {each.rule.name: each.finding for each in observed}

@@ -2,7 +2,7 @@
 
 from unittest import mock
 
-from minik8s.diagnosis._facts import store
+from minik8s.diagnosis.facts import store
 from minik8s.diagnosis.topology import read_topology
 from tests.diagnosis.memory import Memory, Objects, flat, gateway, http_route, ingress, pod, service, workload
 

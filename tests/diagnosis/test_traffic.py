@@ -6,9 +6,9 @@ from ipaddress import ip_address
 import pytest
 
 from minik8s.diagnosis import Ref, Url
-from minik8s.diagnosis._facts import names, policies, routing
-from minik8s.diagnosis._facts.policies import Connection, Peer
-from minik8s.diagnosis._sockets import Socket
+from minik8s.diagnosis.facts import names, policies, routing
+from minik8s.diagnosis.facts.policies import Connection, Peer
+from minik8s.diagnosis.sockets import Socket
 from minik8s.proxy.policies import selection
 from tests.diagnosis import memory
 from tests.diagnosis.objects import make, pod, policy, text

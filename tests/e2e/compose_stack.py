@@ -15,7 +15,7 @@ from unittest import mock
 
 import pytest
 
-from minik8s.testrunner._pinned import docker_suite
+from minik8s.testrunner.pinned import docker_suite
 from tests import cleanlogs
 from tests.e2e.clone import copy_work_tree
 from tests.e2e.private_engine import PrivateEngine, private_engine

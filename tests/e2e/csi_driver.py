@@ -10,10 +10,11 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from minik8s.apimachinery import meta, volumes
+from minik8s.api import volumes
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, Config
-from tests.kubelet.csi.driver import NAME, NodeDriver
+from tests.kubelet.volumes.csi.driver import NAME, NodeDriver
 
 
 class Controller:

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from minik8s.kubeclient import ApiError, Client, Config
-from tests.kubelet.dra.driver import NAME, DeviceDriver
+from tests.kubelet.cm.dra.driver import NAME, DeviceDriver
 
 
 async def offer(client: Client, node: str, count: int) -> None:

@@ -12,7 +12,7 @@ import sys
 
 from minik8s.cli.__main__ import main
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._workflow import runner
+from minik8s.cluster.operations.workflow import runner
 
 INJECTED = "an injected fault"
 

@@ -12,8 +12,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from minik8s.componentbase.host import trees
 from minik8s.kubelet.cri.remote import images
+from minik8s.util.host import trees
 from tests import imagecommand
 from tests.waiting import eventually
 

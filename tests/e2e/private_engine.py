@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 from resource import RLIMIT_NOFILE, getrlimit
 
-from minik8s.testrunner import _pinned
+from minik8s.testrunner import pinned
 from tests.waiting import eventually
 
 #: The namespaces' PID 1. It reaps orphans, and when its stdin closes the kernel kills everything else.
@@ -45,9 +45,9 @@ class PrivateEngine:
         pid = f"--pid=/proc/{holder}/ns/pid_for_children"
         self._enter = ["nsenter", f"--net={self.network}", f"--mount=/proc/{holder}/ns/mnt", pid]
         self._daemon = None
-        usr = _pinned.docker_clients(suite)
-        self._path = f"{_pinned.docker_path(suite)}:{os.environ['PATH']}"
-        (folder / "daemon.json").write_text(json.dumps({} if suite == _pinned.OLDEST_SUITE else _DOCKER_29))
+        usr = pinned.docker_clients(suite)
+        self._path = f"{pinned.docker_path(suite)}:{os.environ['PATH']}"
+        (folder / "daemon.json").write_text(json.dumps({} if suite == pinned.OLDEST_SUITE else _DOCKER_29))
         (folder / "client").mkdir()
         (folder / "client/cli-plugins").symlink_to(usr / "libexec/docker/cli-plugins")
         (folder / "bin").mkdir()
@@ -132,7 +132,7 @@ def private_engine(data=None, *, suite=None):
             _copy_data(data, folder / "data")
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
             assert holder.stdout.readline() == "ready\n"
-            engine = PrivateEngine(folder, holder.pid, suite or _pinned.docker_suite())
+            engine = PrivateEngine(folder, holder.pid, suite or pinned.docker_suite())
             try:
                 engine.start()
                 yield engine

@@ -16,8 +16,8 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from minik8s.componentbase.linux import netns
-from minik8s.proxy.published import _filters
+from minik8s.proxy.published import filters
+from minik8s.util.linux import netns
 
 #: The server's ports. Nothing listens at "closed", and "deaf" and "late" drop their packets.
 TCP_PORTS = {"open": 5001, "closed": 5002, "deaf": 5003, "late": 5004}
@@ -126,11 +126,11 @@ def outcome(action, *arguments):
 
 
 def cut_off(sock):
-    _filters._attach(sock, _filters._DROP)
+    filters._attach(sock, filters._DROP)
 
 
 def restore(sock):
-    _filters.unmute(sock)
+    filters.unmute(sock)
 
 
 def reset(sock):

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.componentbase.linux import netns
+from minik8s.util.linux import netns
 from tests.behaviour.deployments import Attached
 from tests.behaviour.pods import node_address
 from tests.clients.pods import pod

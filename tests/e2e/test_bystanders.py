@@ -14,7 +14,7 @@ from typing import NamedTuple
 import pytest
 import yaml
 
-from minik8s.cli._kind.main import COMMANDS as KIND_COMMANDS
+from minik8s.cli.kind.main import COMMANDS as KIND_COMMANDS
 from minik8s.cli.table import COMMANDS
 from tests.e2e.running import LAUNCHER, Running
 

@@ -40,10 +40,8 @@ def test_a_restart_mixes_no_code_and_a_crash_is_explained(tmp_path, code):
         append("scheduler/component.py", "# The supervisor has not loaded this module.")
         assert advice in mk8s("why").stdout
         assert advice in mk8s("status").stdout
-        append("minik8s/componentbase/backoff.py", "ADDED = 1")
-        append(
-            "scheduler/component.py", "from minik8s.componentbase.backoff import ADDED; print('new', ADDED, flush=True)"
-        )
+        append("minik8s/util/backoff.py", "ADDED = 1")
+        append("scheduler/component.py", "from minik8s.util.backoff import ADDED; print('new', ADDED, flush=True)")
         assert advice in mk8s("up").stdout
         assert mk8s("status").returncode == 0, "nothing has failed yet"
 
@@ -55,7 +53,7 @@ def test_a_restart_mixes_no_code_and_a_crash_is_explained(tmp_path, code):
         eventually(lambda: advice in cluster.home.log("scheduler").read_text(), "the scheduler's log has the advice")
         assert advice in mk8s("status").stdout
 
-        append("minik8s/componentbase/backoff.py", "ADDED = 2")
+        append("minik8s/util/backoff.py", "ADDED = 2")
         upgraded = mk8s("upgrade")
         assert upgraded.returncode == 0, upgraded.stdout
         eventually(lambda: mk8s("status").returncode == 0, "the cluster is healthy")

@@ -11,7 +11,7 @@ import pytest
 from minik8s.kubelet.volumes import mounting
 from minik8s.testing import Cluster
 from tests.e2e.running import ROOT
-from tests.kubelet.csi.driver import NAME
+from tests.kubelet.volumes.csi.driver import NAME
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary("kubectl")]
 

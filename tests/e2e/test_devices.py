@@ -10,7 +10,7 @@ import pytest
 from minik8s.apimachinery.meta import Object
 from minik8s.testing import Cluster
 from tests.e2e.running import ROOT
-from tests.kubelet.dra.driver import NAME
+from tests.kubelet.cm.dra.driver import NAME
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl")]
 

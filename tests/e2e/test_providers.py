@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from minik8s.componentbase.host import statefile
+from minik8s.util.host import statefile
 from tests import macos
 from tests.docs.tutorials import check_tutorial
 from tests.e2e import compose_stack

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.componentbase.host import ballast
 from minik8s.etcd_raft.client import EtcdError
+from minik8s.util.host import ballast
 from tests.etcd_raft.processes import ClusterProcesses, answers
 from tests.waiting import eventually_async
 

@@ -37,8 +37,8 @@ runuser -u user -- sh -ec '
     ./mk8s --help >/dev/null
     .venv/bin/python -m compileall -q -j 0 apiserver cli controllers etcd_raft kubelet minik8s proxy scheduler
     [ -e /usr/libexec/docker/cli-plugins/docker-compose ] || exit 0  # only its image needs the wheels
-    .venv/bin/python -P minik8s/_installer/lock.py . docker otlp >.venv/pins.txt
-    .venv/bin/python -P minik8s/_installer/lock.py . dashboard | grep ^nicegui >>.venv/pins.txt
+    .venv/bin/python -P minik8s/installer/lock.py . docker otlp >.venv/pins.txt
+    .venv/bin/python -P minik8s/installer/lock.py . dashboard | grep ^nicegui >>.venv/pins.txt
     cmp -s .venv/pins.txt wheels/pins.txt ||
         {{ .venv/bin/python -m pip download -q --dest wheels --no-deps --requirement .venv/pins.txt &&
             .venv/bin/python -m pip download -q --dest wheels --no-deps setuptools "{descriptions.REQUIREMENT}" &&

@@ -1,6 +1,6 @@
 import pytest
 
-from minik8s._images.references import InvalidReference, parse
+from minik8s.images.references import InvalidReference, parse
 
 DIGEST = "sha256:" + "a" * 64
 

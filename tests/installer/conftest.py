@@ -25,8 +25,8 @@ echo "$* index=${UV_INDEX_URL-}" >> "$CALLS/uv"
 while [ -e "$CALLS/hold" ]; do sleep 0.05; done
 """
 _COPIED = (
-    "mk8s", "minik8s/__init__.py", "minik8s/checkout.py", "minik8s/_installer/*.py",
-    "minik8s/componentbase/optional.py", "apiserver/openapi/descriptions.py",
+    "mk8s", "minik8s/__init__.py", "minik8s/checkout.py", "minik8s/installer/*.py",
+    "minik8s/util/optional.py", "apiserver/openapi/descriptions.py",
 )  # fmt: skip
 _WRITTEN = {
     "minik8s/cluster/processes/zygote.py": "import sys\nsys.exit()\n",

@@ -8,10 +8,10 @@ import threading
 
 import pytest
 
-from minik8s._installer import InstallError
-from minik8s._installer.index import download, newest
-from minik8s._installer.pipconfig import PipConfig
-from minik8s.componentbase.optional import Platform
+from minik8s.installer import InstallError
+from minik8s.installer.index import download, newest
+from minik8s.installer.pipconfig import PipConfig
+from minik8s.util.optional import Platform
 from tests.apiserver.harness import Pki
 from tests.installer.conftest import Index
 

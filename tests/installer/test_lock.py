@@ -11,11 +11,11 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from minik8s._installer import lock, packages, renew
-from minik8s._installer.pipconfig import PipConfig
+from minik8s.installer import lock, packages, renew
+from minik8s.installer.pipconfig import PipConfig
 from tests.conftest import REPOSITORY
 
-RENEW = "run: .venv/bin/python -m minik8s._installer.renew"
+RENEW = "run: .venv/bin/python -m minik8s.installer.renew"
 MACHINES = [("linux", "x86_64"), ("linux", "aarch64"), ("darwin", "x86_64"), ("darwin", "arm64")]
 FALLBACK = "installing the newest versions that pyproject.toml allows"
 TINY = "/files/tiny-1.0-py3-none-any.whl"

@@ -16,7 +16,7 @@ from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 
-from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.kubeclient.config.kubeconfig import Config
 from minik8s.kubeclient.rest import Client
 
 Handler = Callable[[Request], Awaitable[Response]]

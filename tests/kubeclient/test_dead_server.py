@@ -6,9 +6,9 @@ import socket
 
 import pytest
 
-from minik8s.componentbase.net import keepalive
 from minik8s.kubeclient import Client, Config, streams
-from minik8s.kubeclient.wire import ConnectionBroken
+from minik8s.kubeclient.transport.wire import ConnectionBroken
+from minik8s.net import keepalive
 
 pytestmark = pytest.mark.linux
 _IP_MINTTL = 21

@@ -10,9 +10,9 @@ import orjson
 from starlette.requests import Request
 from starlette.responses import Response
 
-from minik8s.componentbase.world import World
 from minik8s.kubeclient.eventcorrelator import EventAggregator, EventSpamFilter
 from minik8s.kubeclient.events import EventRecorder
+from minik8s.util.world import World
 from tests.holding import grown, held
 from tests.kubeclient.apiserver import answer, serving, status
 from tests.waiting import eventually_async

@@ -8,9 +8,9 @@ import orjson
 from minik8s.apimachinery.selectors import parse_labels
 from minik8s.controllers.options import read
 from minik8s.kubeclient import Controller, Informer, labelindex
-from minik8s.kubeclient.http import MAX_IN_FLIGHT
 from minik8s.kubeclient.leaderelection import run_with_leader_election
 from minik8s.kubeclient.sharing import Deduplicator
+from minik8s.kubeclient.transport.http import MAX_IN_FLIGHT
 from tests.holding import held
 from tests.kubeclient.apiserver import answer, serving, status, stream
 from tests.waiting import eventually_async

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.kubeclient.config.kubeconfig import Config
 from minik8s.kubeclient.leaderelection import LeaderElector, LostLeadership
 from minik8s.kubeclient.rest import ApiError, WatchEvent
-from minik8s.kubeclient.wire import ConnectError
+from minik8s.kubeclient.transport.wire import ConnectError
 from tests.steady import steady
 from tests.waiting import eventually_async
 

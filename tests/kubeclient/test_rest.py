@@ -3,7 +3,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from minik8s.kubeclient.rest import ApiError, Client
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.wire import TransportError
 from tests.kubeclient.apiserver import answer, serving, status, stream
 
 
@@ -102,7 +102,7 @@ async def test_a_watch_yields_events_and_raises_its_error_event() -> None:
 
 
 async def test_a_server_that_does_not_listen_is_a_transport_error() -> None:
-    from minik8s.componentbase.auth.kubeconfig import Config
+    from minik8s.kubeclient.config.kubeconfig import Config
 
     async with Client(Config(server="http://127.0.0.1:1")) as client:
         with pytest.raises(TransportError):

@@ -1,7 +1,7 @@
 import asyncio
 
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.workqueue import WorkQueue
+from minik8s.util.world import current_world
 from tests.waiting import stretched
 
 

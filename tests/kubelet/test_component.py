@@ -9,7 +9,7 @@ import pytest
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient.rest import MERGE_PATCH
 from minik8s.kubelet.criapi import ContainerState, SandboxState
-from minik8s.proxy.policies._gate import Gate
+from minik8s.proxy.policies.gate import Gate
 from tests.kubelet.conftest import Node, condition, state
 
 pytestmark = pytest.mark.linux
@@ -609,9 +609,9 @@ async def test_containers_start_only_once_the_proxy_has_the_pods_address(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     name = f"\0{uuid.uuid4()}"  # other tests' nodes have this one's name
-    for module in ("minik8s._policies.gate", "minik8s.proxy.policies._gate"):
+    for module in ("minik8s.api.policies.gate", "minik8s.proxy.policies.gate"):
         monkeypatch.setattr(f"{module}.socket_name", lambda _: name)
-    monkeypatch.setattr("minik8s._policies.gate.TIMEOUT", 300)
+    monkeypatch.setattr("minik8s.api.policies.gate.TIMEOUT", 300)
     monkeypatch.setattr("minik8s.kubelet.pods.worker._REPORT_SECONDS", 300)
     monkeypatch.setattr("minik8s.kubelet.status.manager.PENDING_DELAY", 300)
     gate = Gate(node.name, [4], lambda: True)

@@ -14,7 +14,7 @@ kubelet() {
     unshare --mount "$0" -c "
 import os, sys
 from pathlib import Path
-from minik8s.kubelet._containerized import on_host, rootdir
+from minik8s.kubelet.containerized import on_host, rootdir
 from minik8s.kubelet.volumes import mounting
 root = Path('$PWD/root')
 machine = Path('$PWD/machine')
@@ -62,7 +62,7 @@ def test_root_directory_that_differs_on_the_host_is_refused(tmp_path):
 def test_directories_that_docker_desktop_shares_keep_their_names(tmp_path):
     script = """
     mkdir machine/Users machine/var
-    kubelet "from minik8s.kubelet._containerized import desktop
+    kubelet "from minik8s.kubelet.containerized import desktop
 desktop._SHARES = machine
 for mount in desktop.shared_directories(): print(mount.inside, mount.outside)"
     """

@@ -3,9 +3,9 @@
 import pytest
 
 from minik8s.apimachinery.patch import JSON_PATCH
-from minik8s.componentbase.world import MACHINE
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.criapi import ContainerState, SandboxState
+from minik8s.util.world import MACHINE
 from tests.kubelet.conftest import state
 
 pytestmark = pytest.mark.linux
@@ -69,7 +69,7 @@ async def test_container_is_not_started_if_its_pod_was_deleted_during_its_creati
 
 async def test_dead_sandboxes_do_not_pile_up(node, monkeypatch):
     monkeypatch.setattr("minik8s.kubelet.kuberuntime.starter.ContainerStarter._check_backoff", lambda *_: None)
-    monkeypatch.setattr("minik8s.kubelet.kuberuntime._sandboxbackoff.SandboxBackoff.remaining", lambda *_: 0.0)
+    monkeypatch.setattr("minik8s.kubelet.kuberuntime.sandboxbackoff.SandboxBackoff.remaining", lambda *_: 0.0)
     await node.start()
     await node.create("p")
 

@@ -2,8 +2,9 @@
 
 import pytest
 
-from minik8s.apimachinery import endedby, meta
-from minik8s.apimachinery.endedby import EndedBy
+from minik8s.api import endedby
+from minik8s.api.endedby import EndedBy
+from minik8s.apimachinery import meta
 
 pytestmark = pytest.mark.linux
 

@@ -5,8 +5,8 @@ import errno
 
 import pytest
 
-from minik8s.componentbase.linux import inotify
 from minik8s.kubelet.inotify import Watcher
+from minik8s.util.linux import inotify
 
 
 @pytest.mark.parametrize("number", [errno.EMFILE, errno.ENOSPC])

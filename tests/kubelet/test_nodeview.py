@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s._images import references
-from minik8s.kubelet import _nodeview
+from minik8s.images import references
+from minik8s.kubelet import nodeview
 from minik8s.kubelet.container.security import _seccomp
 from minik8s.kubelet.cri.native.imagestore import hosts
 from minik8s.kubelet.kuberuntime.imagemanager import _node_auths
@@ -24,11 +24,11 @@ def mount(request, tmp_path):
         source.parent.mkdir()
         source.write_text(text)
         mounts.update({path: source} if request.param == "file" else {str(target.parent): source.parent})
-        _nodeview.configure(mounts, tmp_path / "root")
+        nodeview.configure(mounts, tmp_path / "root")
         return source
 
     yield add
-    _nodeview.configure({}, None)
+    nodeview.configure({}, None)
 
 
 def test_seccomp_profile(mount, tmp_path):

@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.componentbase.backoff import Backoff
-from minik8s.kubelet import _unwanted
+from minik8s.kubelet import unwanted
 from minik8s.kubelet.criapi import RuntimeServiceError
-from minik8s.kubelet.kuberuntime import _sandboxbackoff
+from minik8s.kubelet.kuberuntime import sandboxbackoff
+from minik8s.util.backoff import Backoff
 
 pytestmark = pytest.mark.linux
 
@@ -28,7 +28,7 @@ class ThreeQuickAttempts(Backoff):
     ids=["it dies", "its setup fails", "an unexpected error"],
 )
 async def test_sandboxes_that_do_not_last_back_off_with_a_warning(node, monkeypatch, error, reason, message):
-    monkeypatch.setattr(_sandboxbackoff, "_BACKOFF", ThreeQuickAttempts(0))
+    monkeypatch.setattr(sandboxbackoff, "_BACKOFF", ThreeQuickAttempts(0))
     run_pod_sandbox = node.runtime.run_pod_sandbox
 
     async def short_lived(config):
@@ -62,8 +62,8 @@ async def test_sandboxes_that_do_not_last_back_off_with_a_warning(node, monkeypa
 
 def test_the_pause_doubles_and_a_lasting_sandbox_resets_it(monkeypatch):
     now = 1000.0
-    monkeypatch.setattr(_sandboxbackoff, "current_world", lambda: SimpleNamespace(monotonic=lambda: now))
-    backoff = _sandboxbackoff.SandboxBackoff()
+    monkeypatch.setattr(sandboxbackoff, "current_world", lambda: SimpleNamespace(monotonic=lambda: now))
+    backoff = sandboxbackoff.SandboxBackoff()
     pauses = []
     for _ in range(9):
         pauses.append(backoff.remaining("uid"))
@@ -85,7 +85,7 @@ async def test_a_runtime_can_drop_queued_work_for_a_deleted_pod(node, monkeypatc
     async def behind_a_queue(*arguments):
         queued.set()
         await its_turn.wait()
-        _unwanted.current_check()()
+        unwanted.current_check()()
         return await original(*arguments)
 
     monkeypatch.setattr(node.runtime, method, behind_a_queue)

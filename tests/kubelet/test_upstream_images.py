@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, Mock
 
 import httpx
 
-from minik8s.kubelet._upstream.agent import images
+from minik8s.kubelet.upstream.agent import images
 
 
 async def test_a_name_resolves_to_its_manifests_digest_type_and_size(tmp_path, monkeypatch):

@@ -4,8 +4,8 @@ import socket
 
 import pytest
 
-from minik8s.kubelet._upstream.launch import _await_listener
 from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.kubelet.upstream.launch import _await_listener
 
 
 def test_the_wait_for_a_socket_ends_when_it_listens_or_at_the_deadline(tmp_path, monkeypatch):

@@ -11,8 +11,8 @@ import pytest
 
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host.system import NO_CONTAINERS
 from minik8s.kubelet.cri.shim import syscalls
+from minik8s.util.host.system import NO_CONTAINERS
 from tests.conftest import REPOSITORY
 from tests.macos import command, environment
 from tests.waiting import eventually

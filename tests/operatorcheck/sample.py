@@ -16,13 +16,13 @@ from types import SimpleNamespace
 from unittest import mock
 
 from minik8s.cli.local.operator import _read_manifests
-from minik8s.operatorcheck._explorer import Explorer
-from minik8s.operatorcheck._points import CLASSES, schedule
-from minik8s.operatorcheck._search import Limits
-from minik8s.operatorcheck._setup import Setup
-from minik8s.operatorcheck._stepfile import read_objects
-from minik8s.operatorcheck._steps import default_steps
-from minik8s.operatorcheck._testbed import Plan
+from minik8s.operatorcheck.explorer import Explorer
+from minik8s.operatorcheck.points import CLASSES, schedule
+from minik8s.operatorcheck.search import Limits
+from minik8s.operatorcheck.setup import Setup
+from minik8s.operatorcheck.stepfile import read_objects
+from minik8s.operatorcheck.steps import default_steps
+from minik8s.operatorcheck.testbed import Plan
 from tests.testing.faults.sample import COMMAND, PROJECT
 
 #: Bug -> the class of fault that exposes it.
@@ -59,7 +59,7 @@ async def explore(bug, choose, jobs):
     )
     progress = SimpleNamespace(update=len, done=done, note=print)
     explorer = Explorer(plan, Limits(jobs, budget=86_400, timeout=5 if bug else 70), progress)
-    choosing = mock.patch("minik8s.operatorcheck._explorer.schedule", lambda points, _: choose(points))
+    choosing = mock.patch("minik8s.operatorcheck.explorer.schedule", lambda points, _: choose(points))
     task = asyncio.create_task(explorer.run())
     with choosing, contextlib.suppress(asyncio.CancelledError):
         await task

@@ -3,10 +3,10 @@
 import uuid
 from collections import Counter
 
-from minik8s.operatorcheck._baseline import Baseline
-from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, Version
-from minik8s.operatorcheck._edits import Edit
-from minik8s.operatorcheck._transitions import lag
+from minik8s.operatorcheck.baseline import Baseline
+from minik8s.operatorcheck.checkpoint import Checkpoint, Ref, Version
+from minik8s.operatorcheck.edits import Edit
+from minik8s.operatorcheck.transitions import lag
 
 
 def obj(kind, name, metadata=(), **content):

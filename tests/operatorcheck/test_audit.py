@@ -2,10 +2,10 @@
 
 import pytest
 
-from minik8s.operatorcheck._audit import Observation, lasting_findings, never_healthy, request_findings
-from minik8s.operatorcheck._checkpoint import Ref
-from minik8s.operatorcheck._injector import Trace
-from minik8s.operatorcheck._points import Occurrence
+from minik8s.operatorcheck.audit import Observation, lasting_findings, never_healthy, request_findings
+from minik8s.operatorcheck.checkpoint import Ref
+from minik8s.operatorcheck.injector import Trace
+from minik8s.operatorcheck.points import Occurrence
 from tests.operatorcheck.states import obj, state
 
 WIDGET = Ref("x.io", "Widget", "ns", "a")

@@ -4,8 +4,8 @@ from base64 import b64encode
 
 import pytest
 
-from minik8s.operatorcheck._baseline import Baseline
-from minik8s.operatorcheck._harm import is_harmless
+from minik8s.operatorcheck.baseline import Baseline
+from minik8s.operatorcheck.harm import is_harmless
 from tests.operatorcheck.states import obj, state
 
 

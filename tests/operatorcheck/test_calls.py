@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.operatorcheck import _rbac, _staleview
-from minik8s.operatorcheck._calls import Call, Reply
+from minik8s.operatorcheck import rbac, staleview
+from minik8s.operatorcheck.calls import Call, Reply
 
 
 @pytest.mark.parametrize(
@@ -44,8 +44,8 @@ def test_the_minimal_roles_cover_fallbacks_and_keep_what_they_can_in_the_operato
         ("PUT /apis/coordination.k8s.io/v1/namespaces/own/leases/a", 200),
         ("GET /version", 200),
     ]
-    used = {needed for line, status in requests for needed in _rbac.permissions(Call(*line.split()), status)}
-    cluster, own = _rbac.minimal_roles(used, _rbac.Account("own", "manager"))
+    used = {needed for line, status in requests for needed in rbac.permissions(Call(*line.split()), status)}
+    cluster, own = rbac.minimal_roles(used, rbac.Account("own", "manager"))
     assert cluster["rules"] == [
         {"apiGroups": [""], "resources": ["secrets"], "verbs": ["create", "patch"]},
         {"apiGroups": ["x.io"], "resources": ["widgets"], "verbs": ["list", "watch"]},
@@ -60,10 +60,10 @@ async def test_only_a_read_at_version_zero_gets_the_old_view_and_a_streaming_lis
         forwarded.append(call.target)
         return Reply(200, body=b'{"apiVersion":"v1","kind":"NodeList","items":[{"metadata":{"name":"a"}}]}')
 
-    assert not _staleview.accepts(Call("GET", "/api/v1/nodes"))
-    refused = await _staleview.read(Call("GET", "/api/v1/nodes?watch=1&sendInitialEvents=true"), 7, forward)
+    assert not staleview.accepts(Call("GET", "/api/v1/nodes"))
+    refused = await staleview.read(Call("GET", "/api/v1/nodes?watch=1&sendInitialEvents=true"), 7, forward)
     assert refused.status == 422
-    one = await _staleview.read(Call("GET", "/api/v1/nodes/a?resourceVersion=0"), 7, forward)
+    one = await staleview.read(Call("GET", "/api/v1/nodes/a?resourceVersion=0"), 7, forward)
     assert one.json()["kind"] == "Node"
     assert forwarded == ["/api/v1/nodes?resourceVersion=7&resourceVersionMatch=Exact&fieldSelector=metadata.name%3Da"]
 
@@ -76,5 +76,5 @@ def test_a_grant_is_unused_only_if_it_covers_no_request():
         {"kind": "ClusterRole", "metadata": {"name": "a"}, "rules": rules},
         {"kind": "ClusterRoleBinding", "metadata": {"name": "a"}, "roleRef": role, "subjects": subjects},
     ]
-    unused = _rbac.unused(objects, _rbac.Account("own", "manager"), [_rbac.Permission("get", "", "pods", "x", "y")])
-    assert _rbac.by_resource(unused) == ["*.*: delete"]
+    unused = rbac.unused(objects, rbac.Account("own", "manager"), [rbac.Permission("get", "", "pods", "x", "y")])
+    assert rbac.by_resource(unused) == ["*.*: delete"]

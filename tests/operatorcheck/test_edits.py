@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.operatorcheck._edits import edits, schema_of
-from minik8s.operatorcheck._steps import single_edits
+from minik8s.operatorcheck.edits import edits, schema_of
+from minik8s.operatorcheck.steps import single_edits
 
 BOOLEAN = {"type": "boolean"}
 STRING = {"type": "string"}

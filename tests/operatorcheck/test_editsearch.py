@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.operatorcheck._editsearch import EditSearch
-from minik8s.operatorcheck._steps import Change, Step, Target
+from minik8s.operatorcheck.editsearch import EditSearch
+from minik8s.operatorcheck.steps import Change, Step, Target
 from tests.operatorcheck.states import IMAGE, A, from_a, judged, workload
 
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from minik8s.operatorcheck._baseline import Difference
-from minik8s.operatorcheck._checkpoint import Ref
-from minik8s.operatorcheck._harm import Severity, Symptom, WrongRun, by_cause, by_harm, identity, severity, worst_first
-from minik8s.operatorcheck._points import Action, Point
-from minik8s.operatorcheck._report import Finding, Result, as_junit
+from minik8s.operatorcheck.baseline import Difference
+from minik8s.operatorcheck.checkpoint import Ref
+from minik8s.operatorcheck.harm import Severity, Symptom, WrongRun, by_cause, by_harm, identity, severity, worst_first
+from minik8s.operatorcheck.points import Action, Point
+from minik8s.operatorcheck.report import Finding, Result, as_junit
 
 SAMPLES = {"a", "b"}
 

@@ -4,11 +4,11 @@ import pytest
 
 from minik8s.cli.__main__ import main
 from minik8s.cli.local.operator import _read_manifests
-from minik8s.operatorcheck._earlier import read_accepted
-from minik8s.operatorcheck._sandbox import Root
-from minik8s.operatorcheck._setup import Setup, expanded
-from minik8s.operatorcheck._stepfile import read_steps
-from minik8s.operatorcheck._steps import Target, creating, default_steps
+from minik8s.operatorcheck.earlier import read_accepted
+from minik8s.operatorcheck.sandbox import Root
+from minik8s.operatorcheck.setup import Setup, expanded
+from minik8s.operatorcheck.stepfile import read_steps
+from minik8s.operatorcheck.steps import Target, creating, default_steps
 
 WIDGET = "{apiVersion: x.io/v1, kind: Widget, metadata: {name: a}}"
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from minik8s.operatorcheck._baseline import Names
-from minik8s.operatorcheck._checkpoint import Ref
-from minik8s.operatorcheck._earlier import EarlierReport
-from minik8s.operatorcheck._points import (
+from minik8s.operatorcheck.baseline import Names
+from minik8s.operatorcheck.checkpoint import Ref
+from minik8s.operatorcheck.earlier import EarlierReport
+from minik8s.operatorcheck.points import (
     CLASSES,
     Action,
     Occurrence,

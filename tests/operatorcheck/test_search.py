@@ -3,17 +3,17 @@
 import asyncio
 
 from minik8s.cluster.progress import Progress
-from minik8s.operatorcheck._audit import Observation
-from minik8s.operatorcheck._baseline import Difference
-from minik8s.operatorcheck._checkpoint import Ref
-from minik8s.operatorcheck._injector import Trace
-from minik8s.operatorcheck._points import Action, Point
-from minik8s.operatorcheck._report import Result
-from minik8s.operatorcheck._search import Limits, Search
-from minik8s.operatorcheck._setup import Setup
-from minik8s.operatorcheck._steps import default_steps
-from minik8s.operatorcheck._testbed import Plan, Pool
-from minik8s.operatorcheck._trial import Expectation, Outcome
+from minik8s.operatorcheck.audit import Observation
+from minik8s.operatorcheck.baseline import Difference
+from minik8s.operatorcheck.checkpoint import Ref
+from minik8s.operatorcheck.injector import Trace
+from minik8s.operatorcheck.points import Action, Point
+from minik8s.operatorcheck.report import Result
+from minik8s.operatorcheck.search import Limits, Search
+from minik8s.operatorcheck.setup import Setup
+from minik8s.operatorcheck.steps import default_steps
+from minik8s.operatorcheck.testbed import Plan, Pool
+from minik8s.operatorcheck.trial import Expectation, Outcome
 from tests.operatorcheck.states import obj, state
 
 CREATE = Action("create", "Service", "a")

@@ -4,14 +4,14 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from minik8s.operatorcheck._checkpoint import Ref
-from minik8s.operatorcheck._edits import Edit
-from minik8s.operatorcheck._editsearch import EditSearch
-from minik8s.operatorcheck._points import Point
-from minik8s.operatorcheck._setup import Setup
-from minik8s.operatorcheck._steps import Target, default_steps
-from minik8s.operatorcheck._testbed import Plan, Pool
-from minik8s.operatorcheck._trial import Expectation, NotResumable, Trial
+from minik8s.operatorcheck.checkpoint import Ref
+from minik8s.operatorcheck.edits import Edit
+from minik8s.operatorcheck.editsearch import EditSearch
+from minik8s.operatorcheck.points import Point
+from minik8s.operatorcheck.setup import Setup
+from minik8s.operatorcheck.steps import Target, default_steps
+from minik8s.operatorcheck.testbed import Plan, Pool
+from minik8s.operatorcheck.trial import Expectation, NotResumable, Trial
 from tests.operatorcheck.inputs import HERE, OPERATOR, widget
 from tests.waiting import eventually_async
 
@@ -69,7 +69,7 @@ async def test_a_reset_leaves_what_the_api_server_creates_after_its_start(runs):
 
 
 async def test_a_reset_names_the_kinds_that_come_back_after_every_restore(runs, monkeypatch):
-    monkeypatch.setattr("minik8s.operatorcheck._testbed._RESTORES", 2)
+    monkeypatch.setattr("minik8s.operatorcheck.testbed._RESTORES", 2)
     async with runs.pool.testbed() as bed:
         configmaps = bed.observer.client.resource("v1", "configmaps")
         calm = bed.observer.calm

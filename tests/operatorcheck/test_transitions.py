@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.operatorcheck._edits import Edit
-from minik8s.operatorcheck._transitions import findings, has_effect, is_caught_up, is_comparable, lag
+from minik8s.operatorcheck.edits import Edit
+from minik8s.operatorcheck.transitions import findings, has_effect, is_caught_up, is_comparable, lag
 from tests.operatorcheck.states import IMAGE, SAMPLE, A, from_a, judged, obj, workload
 
 

@@ -2,7 +2,7 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from minik8s.proxy.iptables import allow_localhost_node_ports
+from minik8s.proxy.iptables.commands import allow_localhost_node_ports
 from tests.needs import IN_GUEST
 from tests.proxy.netns import Network
 from tests.proxy.node import IPTABLES, IPVS, NFTABLES, Node

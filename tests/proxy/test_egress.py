@@ -18,11 +18,12 @@ import uvloop
 
 from minik8s.cluster.host.networking import network, rootless
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.linux import netns
-from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
 from minik8s.kubelet.network import nftables
-from minik8s.proxy.published import _destinations, _filters, _keepalive, _timeouts, _udp, egress
+from minik8s.net.hostaddress import ROOTLESS_HOST_ADDRESS
+from minik8s.proxy.published import destinations, egress, filters, keepalive, timeouts
+from minik8s.proxy.published import udp as udp_module
 from minik8s.proxy.published.network import Network
+from minik8s.util.linux import netns
 from tests.e2e.socket_table import converse, held_by, outcome, read
 from tests.waiting import eventually
 
@@ -64,9 +65,9 @@ def relaying():
 @pytest.fixture(params=["iptables", "nftables"])
 def bind(request, monkeypatch):
     """Start the relay, and yield a function that binds a socket in a namespace."""
-    monkeypatch.setattr(_udp, "_MAX_MAPPINGS", MAX_MAPPINGS)
-    _destinations._machine_address.cache_clear()  # another test's machine had other addresses
-    monkeypatch.setattr(_timeouts, "_NODE_NETWORKS", NODE)
+    monkeypatch.setattr(udp_module, "_MAX_MAPPINGS", MAX_MAPPINGS)
+    destinations._machine_address.cache_clear()  # another test's machine had other addresses
+    monkeypatch.setattr(timeouts, "_NODE_NETWORKS", NODE)
     monkeypatch.setattr(rootless, "HOST_PATH", str(path(HOST)))
     monkeypatch.setattr(network, "has_iptables", lambda: request.param == "iptables")
     with contextlib.ExitStack() as stack:
@@ -142,25 +143,25 @@ def test_one_port_has_a_connection_to_each_of_several_servers(tcp):
 
 
 def test_keepalive_notices_a_dead_peer(tcp, monkeypatch):
-    monkeypatch.setattr(_keepalive, "CHECK_SECONDS", 0.1)
+    monkeypatch.setattr(keepalive, "CHECK_SECONDS", 0.1)
     client = tcp(NODE)
     with connect(client, tcp(MACHINE, FIRST)) as server:
         client.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         for option in (socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT):
             client.setsockopt(socket.IPPROTO_TCP, option, 1)
-        _filters.mute(server)
+        filters.mute(server)
         with pytest.raises(OSError, match="Connection timed out"):
             client.recv(1)
 
 
 def test_a_server_that_returns_learns_that_its_client_has_timed_out(tcp, monkeypatch):
-    monkeypatch.setattr(_keepalive, "CHECK_SECONDS", 0.1)
+    monkeypatch.setattr(keepalive, "CHECK_SECONDS", 0.1)
     client = tcp(NODE)
     with connect(client, tcp(MACHINE, FIRST)) as server:
         client.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 500)
-        _filters.mute(server)
+        filters.mute(server)
         eventually(lambda: outcome(client.send, b"?") == "ETIMEDOUT", "the client gives up, without a reset")
-        _filters.unmute(server)
+        filters.unmute(server)
         server.settimeout(60)
         assert read(server).endswith("ECONNRESET")
 
@@ -168,7 +169,7 @@ def test_a_server_that_returns_learns_that_its_client_has_timed_out(tcp, monkeyp
 @pytest.fixture
 def pod(tcp, monkeypatch):
     """Yield a function that connects a pod, whose node masquerades it. It returns the client and the server."""
-    monkeypatch.setattr(_keepalive, "CHECK_SECONDS", 0.1)
+    monkeypatch.setattr(keepalive, "CHECK_SECONDS", 0.1)
     with contextlib.ExitStack() as stack:
         netns.create(path(POD))
         stack.callback(netns.delete, path(POD))
@@ -194,13 +195,13 @@ def pod(tcp, monkeypatch):
 def test_one_write_to_a_dead_peer_times_out_after_the_pods_own_timeout(pod):
     hasty, patient, default = connections = [pod(milliseconds) for milliseconds in (1000, 600_000, 0)]
     for client, server in reversed(connections):
-        _filters.mute(server)
+        filters.mute(server)
         client.sendall(b"!")
 
     assert read(hasty[0]) == "ETIMEDOUT"
 
     for client, server in (patient, default):
-        _filters.unmute(server)
+        filters.unmute(server)
         assert server.recv(1) == b"!"
         assert converse(client, server) == "works"
         assert not client.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
@@ -212,7 +213,7 @@ def test_when_the_machine_gives_up_a_pod_times_out_and_another_client_is_reset(p
         Path("/proc/sys/net/ipv4/tcp_retries2").write_text("1")
     connections = [pod(0), pod(0, is_in_container=False)]
     for client, server in connections:
-        _filters.mute(server)
+        filters.mute(server)
         client.sendall(b"!")
     assert [read(client) for client, _ in connections] == ["ETIMEDOUT", "ECONNRESET"]
 
@@ -263,7 +264,7 @@ def test_an_unreachable_destination_does_not_disturb_the_others(udp):
         client.sendto(b"lost", (FIRST, 123))
         client.sendto(b"lost", (UNROUTED, 123))
         exchange(client, server)
-    client.setsockopt(socket.SOL_IP, _udp._IP_RECVERR, 1)
+    client.setsockopt(socket.SOL_IP, udp_module._IP_RECVERR, 1)
     client.sendto(b"lost", (UNROUTED, 123))
     with pytest.raises(OSError, match="Network is unreachable"):
         client.recv(100)
@@ -312,7 +313,7 @@ def test_only_the_control_plane_reaches_the_machines_loopback(udp):
 def test_a_server_on_all_addresses_replies_on_a_machine_that_has_only_loopback(udp):
     ip(MACHINE, f"addr del {FIRST}/32 dev lo", f"addr del {SECOND}/32 dev lo")
     sender, _ = exchange(udp(NODE), udp(MACHINE, "", 8126), destination=(ROOTLESS_HOST_ADDRESS, 8126))
-    assert sender == _destinations.OFFLINE_ADDRESS
+    assert sender == destinations.OFFLINE_ADDRESS
 
 
 def test_a_flow_to_the_machine_follows_a_change_of_its_address(udp):
@@ -338,7 +339,7 @@ def test_a_flow_to_the_machine_follows_a_change_of_its_address(udp):
 
 
 def test_an_idle_flow_gives_its_port_back(udp, monkeypatch):
-    monkeypatch.setattr(_udp, "_IDLE_SECONDS", 0.05)
+    monkeypatch.setattr(udp_module, "_IDLE_SECONDS", 0.05)
     server = udp(MACHINE, FIRST, 123)
     udp(NODE).sendto(b"request", server.getsockname())
     _, (_, port) = server.recvfrom(100)

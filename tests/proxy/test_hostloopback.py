@@ -8,9 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 import dnslib
 import pytest
 
-from minik8s.componentbase.linux import netns
 from minik8s.proxy.dns.forwarder import exchange
 from minik8s.proxy.hostloopback import HostLoopback, loopback_proxies
+from minik8s.util.linux import netns
 from tests.cluster.machines.lan import Lan
 from tests.e2e import hostmocks
 from tests.security.wires import inside

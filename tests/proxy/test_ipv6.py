@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Iterator
 import pytest
 
 from minik8s.proxy.conntrack import Conntrack
-from minik8s.proxy.iptables import Iptables
+from minik8s.proxy.iptables.commands import Iptables
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.syncer import IptablesProxier
 from minik8s.proxy.tracker import ChangeTracker

@@ -5,11 +5,11 @@ import socket
 from typing import Any
 from unittest.mock import Mock
 
-from minik8s.componentbase.net.relay import discard
+from minik8s.net.relay import discard
 from minik8s.proxy.published import __main__ as published
 from minik8s.proxy.published import nodeports
 from minik8s.proxy.published.nodeports import Target, listeners
-from minik8s.proxy.relay import TcpRelay
+from minik8s.proxy.userspace.relay import TcpRelay
 from tests.ports import free_port
 from tests.waiting import connected, eventually_async
 

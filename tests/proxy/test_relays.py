@@ -12,10 +12,10 @@ from unittest.mock import Mock
 import pytest
 import uvloop
 
-from minik8s.proxy import relay
-from minik8s.proxy.published._connections import Connections, prepare
-from minik8s.proxy.published._handover import Handover
-from minik8s.proxy.published._splice import SplicingRelay
+from minik8s.proxy.published.connections import Connections, prepare
+from minik8s.proxy.published.handover import Handover
+from minik8s.proxy.published.splice import SplicingRelay
+from minik8s.proxy.userspace import relay
 from tests.waiting import eventually_async
 
 splices = pytest.mark.linux

@@ -8,7 +8,7 @@ import os
 import pytest
 import yaml
 
-from minik8s.proxy import chains
+from minik8s.proxy.iptables import chains
 from minik8s.proxy.rules import Settings, port_rules, restore_input
 from minik8s.proxy.service import ServicePort
 from tests.proxy.objects import all_rules, scenario

@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from minik8s.proxy.iptables import IptablesError
+from minik8s.proxy.iptables.commands import IptablesError
 from minik8s.proxy.program import ProgramError
 from tests.holding import leaked
 from tests.proxy.netns import CLIENT_IP, NODE_IP, POD_IPS, TIMEOUT, ask_udp, sctp_greeting

@@ -5,18 +5,18 @@ import sys
 
 import pytest
 
-from minik8s.componentbase.linux import _transactions
-from minik8s.proxy.iptables import Iptables
+from minik8s.proxy.iptables.commands import Iptables
 from minik8s.proxy.policies import ruleset
 from minik8s.proxy.policies.selection import PodIsolation
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.syncer import IptablesProxier
 from minik8s.proxy.tracker import ChangeTracker
+from minik8s.util.linux import transactions
 from tests.proxy.objects import endpoint_slice, service
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("iptables-restore")]
 
-HOLDER = "from minik8s.componentbase.linux._transactions import line_limit; print(line_limit(), flush=True); input()"
+HOLDER = "from minik8s.util.linux.transactions import line_limit; print(line_limit(), flush=True); input()"
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ def prefix(monkeypatch):
     command = ["unshare", "--user", "--map-root-user", "--net", sys.executable, "-c", HOLDER]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
         limit = int(holder.stdout.readline())
-        monkeypatch.setattr(_transactions, "line_limit", lambda: limit)
+        monkeypatch.setattr(transactions, "line_limit", lambda: limit)
         yield "nsenter", f"--target={holder.pid}", "--user", "--net", "--preserve-credentials"
         holder.communicate("\n")
 
@@ -70,7 +70,7 @@ async def test_a_policy_with_hundreds_of_peers_is_written(tables):
 
 NFTABLES_PROXY = """
 import asyncio, sys
-from minik8s.componentbase.linux.nftcommands import Ruleset, Table
+from minik8s.util.linux.nftcommands import Ruleset, Table
 from minik8s.proxy.nftables import frame, syncer
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.tracker import ChangeTracker

@@ -7,7 +7,8 @@ import sys
 
 import pytest
 
-from minik8s.apimachinery import hollow, meta
+from minik8s.api import hollow
+from minik8s.apimachinery import meta
 from minik8s.testing import Cluster
 from tests.security import markers
 from tests.waiting import eventually

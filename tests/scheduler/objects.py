@@ -5,12 +5,12 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.scheduler.algorithm import Algorithm
-from minik8s.scheduler.cache import Cache
+from minik8s.scheduler.backend.cache import Cache
+from minik8s.scheduler.backend.nominator import Nominator
 from minik8s.scheduler.diagnosis import FitError
-from minik8s.scheduler.framework import Plugin
-from minik8s.scheduler.nominator import Nominator
+from minik8s.scheduler.framework.interface import Plugin
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.plugins import default_plugins
-from minik8s.scheduler.pod import PodInfo
 
 
 def node(

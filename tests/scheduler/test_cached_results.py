@@ -6,10 +6,10 @@ import random
 import pytest
 
 from minik8s.apimachinery.selectors import from_set
-from minik8s.scheduler.cache import DryRunView
+from minik8s.scheduler.backend.cache import DryRunView
 from minik8s.scheduler.diagnosis import FitError
-from minik8s.scheduler.framework import first_rejection
-from minik8s.scheduler.pod import PodInfo, trimmed
+from minik8s.scheduler.framework.interface import first_rejection
+from minik8s.scheduler.framework.pod import PodInfo, trimmed
 from tests.scheduler.objects import Cluster, info, node, pod
 
 ZONE = "topology.kubernetes.io/zone"

@@ -6,11 +6,11 @@ import pytest
 
 from minik8s.apimachinery.selectors import Selector
 from minik8s.scheduler.algorithm import Algorithm
-from minik8s.scheduler.cache import Cache
-from minik8s.scheduler.nominator import Nominator
+from minik8s.scheduler.backend.cache import Cache
+from minik8s.scheduler.backend.nominator import Nominator
+from minik8s.scheduler.framework.pod import PodInfo, trimmed
 from minik8s.scheduler.plugins.interpod_affinity import InterPodAffinity
 from minik8s.scheduler.plugins.topology_spread import PodTopologySpread
-from minik8s.scheduler.pod import PodInfo, trimmed
 from tests.scheduler.objects import info, node
 
 ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"

@@ -13,13 +13,13 @@ import pytest
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.scheduler.algorithm import Algorithm
-from minik8s.scheduler.cache import Cache
+from minik8s.scheduler.backend.cache import Cache
+from minik8s.scheduler.backend.nominator import Nominator
+from minik8s.scheduler.backend.queue import SchedulingQueue
 from minik8s.scheduler.eventhandlers import EventHandlers
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.loop import SchedulingLoop
-from minik8s.scheduler.nominator import Nominator
 from minik8s.scheduler.plugins import default_plugins
-from minik8s.scheduler.pod import PodInfo
-from minik8s.scheduler.queue import SchedulingQueue
 from minik8s.scheduler.volumes import Storage
 from tests.holding import leaked
 from tests.scheduler.objects import node, pod

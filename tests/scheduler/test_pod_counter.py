@@ -4,7 +4,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from minik8s.apimachinery.selectors import from_set
-from minik8s.scheduler.cache import Cache
+from minik8s.scheduler.backend.cache import Cache
 from minik8s.scheduler.pod_counter import PodCounter, PodCounters
 from tests.scheduler.objects import info, node
 

@@ -6,7 +6,7 @@ import random
 import pytest
 
 from minik8s.componentbase.tracing.spans import Span
-from minik8s.scheduler.framework import Plugin
+from minik8s.scheduler.framework.interface import Plugin
 from minik8s.scheduler.plugins import default_plugins
 from tests.scheduler.objects import Cluster, node
 

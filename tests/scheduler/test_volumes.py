@@ -5,10 +5,11 @@ from typing import Any
 
 import pytest
 
-from minik8s.apimachinery import meta, volumes
+from minik8s.api import volumes
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Config
-from minik8s.scheduler.event import ClusterEvent
+from minik8s.scheduler.framework.event import ClusterEvent
 from minik8s.scheduler.volumes import Reservation, Storage, VolumesNotBound
 from tests.controllers.persistentvolumes.making import claim, link, volume
 from tests.scheduler.objects import info

@@ -1,6 +1,6 @@
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Informer
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.workloads import WorkloadSelectors
 from tests.scheduler.objects import info, pod
 

@@ -4,8 +4,8 @@ import ast
 import re
 
 from minik8s.apimachinery import meta
-from minik8s.controllers import history
 from minik8s.controllers.statefulset import identity
+from minik8s.controllers.util import history
 from tests.controllers.statefulsets import stateful_set
 from tests.e2e.running import ROOT
 

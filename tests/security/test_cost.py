@@ -11,12 +11,12 @@ from typing import Any
 import orjson
 import pytest
 
+from minik8s.api.hostports import conflict
+from minik8s.api.podresources import pod_requests
 from minik8s.apimachinery.apply import FieldManager
 from minik8s.apimachinery.errors import StatusError, invalid
-from minik8s.apimachinery.hostports import conflict
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import strategic
-from minik8s.apimachinery.podresources import pod_requests
 from minik8s.apimachinery.resources import RESOURCES, Resource, by_kind
 from minik8s.apimachinery.schema import read_object, schema_for
 from minik8s.apimachinery.selectors import parse_fields, parse_labels

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.cri.shim import _mounts, identity
+from minik8s.kubelet.cri.shim import identity, mounts
 from minik8s.kubelet.cri.shim.processes import start_time
 from minik8s.kubelet.criapi import Mount, NamespaceMode, RuntimeServiceError, SecurityContext
 from tests.kubelet.cri.conftest import Node, own_network
@@ -221,4 +221,4 @@ def test_an_image_cannot_move_proc_or_sys_with_a_link(tmp_path: Path, name: str)
     (tmp_path / "elsewhere").mkdir()
     (tmp_path / name).symlink_to("elsewhere")
     with pytest.raises(OSError, match=f"/{name} must be an ordinary directory"):
-        _mounts.ordinary_directory(str(tmp_path), f"/{name}")
+        mounts.ordinary_directory(str(tmp_path), f"/{name}")

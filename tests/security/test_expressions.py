@@ -14,7 +14,7 @@ from tests.security.ambiguity import superlinear
 
 #: What meets texts from the API, from images and from containers.
 _PACKAGES = (
-    "_images", "apimachinery", "apiserver", "componentbase", "controllers", "etcd_raft", "kubeclient", "kubelet",
+    "api", "images", "net", "util", "apimachinery", "apiserver", "componentbase", "controllers", "etcd_raft", "kubeclient", "kubelet",
     "proxy", "scheduler",
 )  # fmt: skip
 #: Modules whose expressions only see what whoever runs the process, or develops it, has written.

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from minik8s._images.references import parse
+from minik8s.images.references import parse
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.container.security import check_non_root
 from minik8s.kubelet.cri.native.imagestore import hosts

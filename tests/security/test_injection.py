@@ -10,7 +10,6 @@ from minik8s.cli.describers.writer import PrefixWriter
 from minik8s.cli.printers.printing import TablePrinter, print_objects
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.linux.nftcommands import Table
 from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
 from minik8s.kubelet.network import hostports, routes
 from minik8s.kubelet.network.masquerade import Masquerade
@@ -19,6 +18,7 @@ from minik8s.proxy.nftables.part import part
 from minik8s.proxy.nftables.table import Content, steps
 from minik8s.proxy.rules import Settings, port_rules, restore_input
 from minik8s.proxy.tracker import ChangeTracker
+from minik8s.util.linux.nftcommands import Table
 from tests.security.wires import FakeHost, cluster, inside, run
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables")]

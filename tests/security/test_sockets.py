@@ -8,7 +8,7 @@ import yaml
 
 from minik8s.cluster.planning.parts import REST, Process
 from minik8s.cluster.processes.zygote import _without_insecure_port
-from minik8s.componentbase.net import listeners
+from minik8s.net import listeners
 from tests.e2e.running import ROOT
 from tests.security import sockets
 

@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.kubelet.container import dns
 from minik8s.kubelet.container.failures import ContainerFailure
-from minik8s.kubelet.cri.shim import _mounts, rootfs
+from minik8s.kubelet.cri.shim import mounts, rootfs
 from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
 from minik8s.kubelet.volumes import atomic
 from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume
@@ -95,7 +95,7 @@ def test_mount_points_below_a_shared_volume_are_not_made_on_the_host(
     (root / "data" / "way").mkdir(parents=True)
     at_the_first_call(monkeypatch, "mkdir", lambda: swap(root / "data" / "way", secret))
     with contextlib.suppress(OSError):
-        _mounts.create_mount_point(rootfs.inside(str(root), "/"), "/data/way/made", directory=True)
+        mounts.create_mount_point(rootfs.inside(str(root), "/"), "/data/way/made", directory=True)
     assert sorted(os.listdir(secret)) == ["key"]
 
 

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from minik8s.apimachinery import hollow
+from minik8s.api import hollow
 
 
 def template(app, **behavior):

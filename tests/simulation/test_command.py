@@ -69,7 +69,7 @@ def test_an_exception_in_an_event_handler_is_a_violation(small, monkeypatch, cap
     def fail(*_):
         raise ApiError(500, {})  # in a reconcile, this would only ask for a retry
 
-    monkeypatch.setattr("minik8s.controllers.podindex.PodIndex._add", fail)
+    monkeypatch.setattr("minik8s.controllers.util.podindex.PodIndex._add", fail)
     assert program.main([small, "--seed=4", "--faults=none"]) == 1
     assert "add handler failed" in capsys.readouterr().err
 

@@ -17,7 +17,7 @@ from minik8s.apimachinery.resources import RESOURCES, Resource
 from minik8s.apimachinery.schema.definitions import schema_for
 from minik8s.apiserver.extensions.schema import Structural
 from minik8s.kubeclient import ApiError
-from tests.apiserver.registry.kinds import trust
+from tests.apiserver.registry import trust
 from tests.apiserver.upstream.questions import kinds
 from tests.sparse.repair import send_repaired
 from tests.sparse.variation import Variation, omissions

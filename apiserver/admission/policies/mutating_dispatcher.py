@@ -13,7 +13,7 @@ from minik8s.apiserver.admission.policies.source import Invocation, PolicySource
 from minik8s.apiserver.admission.reinvocation import reinvocation_context
 from minik8s.apiserver.admission.webhooks.objects import to_storage_version
 from minik8s.apiserver.admission.webhooks.review import kind_of
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 MutatingInvocation = Invocation[MutatingPolicy]
 

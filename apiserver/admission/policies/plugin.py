@@ -6,8 +6,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission._configuration import Configuration
 from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.admission.configuration import Configuration
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.matching import is_exempt
 from minik8s.apiserver.context import Context

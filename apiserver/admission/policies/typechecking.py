@@ -13,7 +13,7 @@ from minik8s.apimachinery.resources import Resource, lookup
 from minik8s.apimachinery.schema.definitions import Schema, schema_for
 from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.admission.expressions import Expression, Scope
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 _MAX_KINDS: Final = 10
 _SCALARS: Final[dict[str, Object]] = {

@@ -24,8 +24,8 @@ from minik8s.apiserver.admission.webhooks.objects import patched, versioned_obje
 from minik8s.apiserver.admission.webhooks.review import AdmissionResponse, InvalidReview
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
-from minik8s.componentbase.formats import jsonvalue
 from minik8s.componentbase.tracing import tracehooks
+from minik8s.util.formats import jsonvalue
 
 log = logging.getLogger(__name__)
 _SPAN_NAMES = {"admit": "Call mutating webhook", "validating": "Call validating webhook"}

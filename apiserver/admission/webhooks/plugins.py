@@ -3,8 +3,8 @@
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission._configuration import Configuration
 from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.admission.configuration import Configuration
 from minik8s.apiserver.admission.matching import is_exempt
 from minik8s.apiserver.context import Context
 

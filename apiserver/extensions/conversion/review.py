@@ -2,9 +2,9 @@
 
 from typing import Any
 
+from minik8s.api.validation.objectmeta import validate_annotations, validate_labels
 from minik8s.apimachinery.errors import aggregate, quote
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.validation.objectmeta import validate_annotations, validate_labels
 
 GROUP = "apiextensions.k8s.io"
 _SUPPORTED_VERSIONS = ("v1", "v1beta1")

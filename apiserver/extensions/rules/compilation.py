@@ -4,11 +4,11 @@ from collections.abc import Iterator
 
 import orjson
 
+from minik8s.api.validation.rules import struct
 from minik8s.apimachinery.cel.errors import Budget
 from minik8s.apimachinery.errors import FieldError, Literal, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
-from minik8s.apimachinery.validation.rules import struct
 from minik8s.apiserver.extensions.rules.costs import Costs, elements
 from minik8s.apiserver.extensions.rules.validator import RULES, RuleNode, evaluate_rules, has_rules, root_node
 from minik8s.apiserver.extensions.schema.reporting import limit_errors

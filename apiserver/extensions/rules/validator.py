@@ -20,7 +20,7 @@ from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.extensions.rules.rule import ROOT, Rule, is_of
 from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.ratcheting import CorrelatedObject
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 RULES: Final = "x-kubernetes-validations"
 

@@ -18,7 +18,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patterns import PatternError, matcher
 from minik8s.apimachinery.strfmt import format_named
 from minik8s.apiserver.extensions.schema.reporting import format_number
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 #: The type of a schema node.
 N = TypeVar("N")

@@ -12,8 +12,8 @@ from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.pruning import META, prune
 from minik8s.apiserver.extensions.schema.reporting import literal
 from minik8s.apiserver.extensions.schema.validation import violations
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.formats import jsonvalue
+from minik8s.util.preemption import checkpoint
 
 
 def validate_defaults(

@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final
 
+from minik8s.api.validation import objectmeta
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode, definition
 from minik8s.apimachinery.schema.path import Path
-from minik8s.apimachinery.validation import objectmeta
 from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.reporting import literal
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 _OBJECT_META: Final = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 

@@ -14,7 +14,7 @@ from minik8s.apimachinery.patterns import PatternError, matcher
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import is_plain
 from minik8s.apiserver.extensions.schema.reporting import limit_errors
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 #: Where a schema is nested.
 _ROOT: Final = 0

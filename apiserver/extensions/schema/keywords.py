@@ -12,7 +12,7 @@ from minik8s.apiserver.extensions.schema.fieldpath import find_field
 from minik8s.apiserver.extensions.schema.node import is_plain
 from minik8s.apiserver.extensions.schema.pruning import META
 from minik8s.apiserver.extensions.schema.reporting import literal
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
 _REASONS: Final = ("FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired")

@@ -7,8 +7,8 @@ from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.reporting import literal
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.formats import jsonvalue
+from minik8s.util.preemption import checkpoint
 
 _NOT_AN_OBJECT: Final = "must be an object for an array of list-type map"
 

@@ -11,7 +11,7 @@ import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.schema.constraints import ValueValidation
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 #: The Python types of each JSON type. Integers may be written as ``3.0``.
 _PYTHON_TYPES: Final = {

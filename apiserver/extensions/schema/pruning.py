@@ -5,7 +5,7 @@ from typing import Any, Final
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import FREE, Node
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 #: The fields that every resource has, whether or not its schema declares them.
 META: Final = frozenset(("apiVersion", "kind", "metadata"))

@@ -6,8 +6,8 @@ from collections.abc import Hashable
 from typing import Any
 
 from minik8s.apiserver.extensions.schema.node import FREE, Node
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.formats import jsonvalue
+from minik8s.util.preemption import checkpoint
 
 
 class CorrelatedObject:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import Field, Schema, definition
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 _OBJECT_META: Final = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _GO_TYPES: Final = {"string": "string", "integer": "int64", "number": "float64", "boolean": "bool"}

@@ -16,7 +16,7 @@ from minik8s.apiserver.extensions.schema.constraints import Problem, mistyped, w
 from minik8s.apiserver.extensions.schema.node import FREE, Node
 from minik8s.apiserver.extensions.schema.ratcheting import CorrelatedObject
 from minik8s.apiserver.extensions.schema.reporting import MAX_ERRORS, limit_errors, literal
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 _TYPES: Final = {
     dict: "object", list: "array", str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null",

@@ -2,9 +2,9 @@
 are empty.
 """
 
+from minik8s.api.validation import objectmeta
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.validation import objectmeta
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import update as updating

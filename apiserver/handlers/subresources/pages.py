@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 
 from minik8s.apiserver.handlers.subresources.links import Links, Rewriter
 from minik8s.apiserver.timeslice import next_turn
-from minik8s.componentbase.net.httpstream import HttpError, StreamedResponse
+from minik8s.net.httpstream import HttpError, StreamedResponse
 
 #: Small chunks are gathered up to this size before rewriting, so that they cost no more than large ones.
 _CHUNK_SIZE = 64 * 1024

@@ -9,8 +9,8 @@ from minik8s.apiserver.handlers import patch as patching
 from minik8s.apiserver.handlers import read
 from minik8s.apiserver.handlers import update as updating
 from minik8s.apiserver.handlers.update import Prepare
-from minik8s.apiserver.registry.kinds.certificates import CertificateRequestStrategy
-from minik8s.apiserver.registry.kinds.pod import PodStrategy
+from minik8s.apiserver.registry.certificates.signing_requests import CertificateRequestStrategy
+from minik8s.apiserver.registry.core.pod import PodStrategy
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 

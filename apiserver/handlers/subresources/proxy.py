@@ -27,10 +27,10 @@ from minik8s.apiserver.handlers.subresources.links import Links
 from minik8s.apiserver.kubelet import LOOP_HEADER
 from minik8s.apiserver.request import Request, RequestInfo
 from minik8s.apiserver.response import Response, Stream
-from minik8s.componentbase.net import httpstream
-from minik8s.componentbase.net.connection import allow_status
-from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedResponse
-from minik8s.componentbase.world import current_world
+from minik8s.componentbase.serving.connection import allow_status
+from minik8s.net import httpstream
+from minik8s.net.httpstream import HttpError, Location, StreamedResponse
+from minik8s.util.world import current_world
 
 _MAX_PORT = 65535
 #: Hop-by-hop and credential headers, which are never forwarded.

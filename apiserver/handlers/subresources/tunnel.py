@@ -18,8 +18,8 @@ from minik8s.apiserver.handlers.subresources.admission import admit_connection
 from minik8s.apiserver.handlers.subresources.container import choose_container, find_pod, node_of
 from minik8s.apiserver.kubelet import raise_for_status
 from minik8s.apiserver.request import Request
-from minik8s.componentbase.net import httpstream
-from minik8s.componentbase.net.httpstream import HttpError
+from minik8s.net import httpstream
+from minik8s.net.httpstream import HttpError
 
 #: The request headers forwarded to the kubelet: those of the upgrade, and no credentials.
 _FORWARDED_HEADERS = ("connection", "upgrade", "x-stream-protocol-version")

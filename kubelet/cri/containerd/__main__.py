@@ -7,8 +7,8 @@ import resource
 import sys
 from pathlib import Path
 
-from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet.cri.containerd import settings
+from minik8s.util.linux.privileges import other_users
 
 _OPEN_FILES = 1 << 20
 
@@ -45,7 +45,7 @@ def main(argv: list[str] | None = None) -> int:
             own_cni=options.disable_default_cni,
         )
         if options.disable_default_cni:
-            from minik8s.kubelet._upstream import launch
+            from minik8s.kubelet.upstream import launch
 
             launch.prepare_runtime(paths)
         if other_users():

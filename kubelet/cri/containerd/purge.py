@@ -9,15 +9,15 @@ import os
 import signal
 from pathlib import Path
 
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import trees
-from minik8s.componentbase.host.system import mount_points
-from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.cri.shim.processes import kill_listed, lines
+from minik8s.util import wait
+from minik8s.util.host import trees
+from minik8s.util.host.system import mount_points
+from minik8s.util.linux.privileges import other_users
 
 _SECONDS = 30.0
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from minik8s.kubelet import cnifiles
-from minik8s.kubelet.cri.containerd import _runchook, plugin, rootlessrunc
+from minik8s.kubelet.cri.containerd import plugin, rootlessrunc, runchook
 from minik8s.kubelet.cri.remote.images import PAUSE
+from minik8s.kubelet.network import cnifiles
 
 _MAX_SOCKET = 107 - len(".ttrpc")  # containerd has a second one beside it
 
@@ -56,12 +56,12 @@ class ContainerdPaths:
 
     @property
     def cni_files(self) -> Path:
-        """The node's files (:mod:`kubelet.cnifiles`), if a plugin of the user's provides its pod network."""
+        """The node's files (:mod:`kubelet.network.cnifiles`), if a plugin of the user's provides its pod network."""
         return self.home / "cni-files"
 
     @property
     def agent(self) -> Path:
-        """The socket of the agent beside upstream's kubelet (:mod:`kubelet._upstream.agent`)."""
+        """The socket of the agent beside upstream's kubelet (:mod:`kubelet.upstream.agent`)."""
         return self.home / "network.sock"
 
     @property
@@ -158,7 +158,7 @@ def write(
     config = text(places, metrics, rootless=rootless, agent=agent, hosts=hosts, own_cni=own_cni)
     places.config.write_text(config, encoding="utf-8")
     if rootless or agent:
-        program = [_runchook.__file__, str(places.agent)] if agent else [rootlessrunc.__file__]
+        program = [runchook.__file__, str(places.agent)] if agent else [rootlessrunc.__file__]
         hook = shlex.join([sys.executable, "-I", "-S", *program])
         _write_script(
             places.runc,

@@ -6,12 +6,12 @@ node's own, so several nodes can share one engine.
 
 Calls use the ``docker`` package in threads (:mod:`.engine`). Long-lived streams (logs, events, exec, attach) and
 inspections of containers run on the event loop (:mod:`.streams`), so that they need no thread. Read
-:mod:`.runtime` first, then its parts: :mod:`._sandboxes`, :mod:`._containers` and :mod:`._watcher`.
+:mod:`.runtime` first, then its parts: :mod:`.sandboxes`, :mod:`.containers` and :mod:`.watcher`.
 
-Podman serves the same API, except for what :mod:`._podman` does through its own.
+Podman serves the same API, except for what :mod:`.podman` does through its own.
 
-``hostNetwork`` pods are in the node's network namespace (:mod:`._hostnetwork`). Cgroup parents are left to the
-engine, except for pods with pod-level or process limits (:mod:`._podcgroups`).
+``hostNetwork`` pods are in the node's network namespace (:mod:`.hostnetwork`). Cgroup parents are left to the
+engine, except for pods with pod-level or process limits (:mod:`.podcgroups`).
 """
 
 from typing import TYPE_CHECKING

@@ -11,11 +11,11 @@ from urllib.parse import quote
 import docker
 import orjson
 
-from minik8s.kubelet import _unwanted
-from minik8s.kubelet._logins import attempts
+from minik8s.kubelet import unwanted
 from minik8s.kubelet.cri.docker.streams import EngineStream, get_json, request
 from minik8s.kubelet.criapi import ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import progress
+from minik8s.kubelet.images.logins import attempts
 
 _THREADS = 8
 _TIMEOUT_SECONDS = 120
@@ -118,7 +118,7 @@ class Engine:
 
     async def call_if_wanted(self, method: str, *arguments: Any) -> Any:
         """Like :meth:`call`, but drop the call if its pod is deleted while it waits for a thread."""
-        check = _unwanted.current_check()
+        check = unwanted.current_check()
 
         def call() -> Any:
             check()

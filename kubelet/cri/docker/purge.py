@@ -9,10 +9,10 @@ from typing import Any
 
 import docker
 
-from minik8s.componentbase.host import trees
-from minik8s.kubelet.cri.docker import _podcgroups
+from minik8s.kubelet.cri.docker import podcgroups
 from minik8s.kubelet.cri.docker.objects import ROOT_DIR, TYPE
 from minik8s.kubelet.network.cni import attachment
+from minik8s.util.host import trees
 
 #: A removal mostly waits, for the container's exit and for the disk.
 _CONCURRENT_REMOVALS = 8
@@ -42,7 +42,7 @@ def purge(endpoint: str, root_dir: str, grace_period: int = 0) -> list[str]:
         api.close()
     if not problems:
         try:
-            _podcgroups.remove_all(root_dir, cgroup_driver)
+            podcgroups.remove_all(root_dir, cgroup_driver)
         except OSError as error:
             problems.append(f"the pods' cgroups: {error}")
     problems += attachment.purge(Path(root, "docker", "network"))

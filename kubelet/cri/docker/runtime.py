@@ -10,18 +10,17 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase.linux.privileges import has_root
-from minik8s.kubelet import _containerized, criapi
+from minik8s.kubelet import containerized, criapi
 from minik8s.kubelet.cri import apparmor, cdi, hostprograms
 from minik8s.kubelet.cri.docker import objects, sessions
-from minik8s.kubelet.cri.docker._containers import Containers
-from minik8s.kubelet.cri.docker._pauseimages import PauseImages
-from minik8s.kubelet.cri.docker._podcgroups import PodCgroups
-from minik8s.kubelet.cri.docker._sandboxes import Sandboxes
-from minik8s.kubelet.cri.docker._watcher import Watcher
+from minik8s.kubelet.cri.docker.containers import Containers
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.images import DockerImages
+from minik8s.kubelet.cri.docker.pauseimages import PauseImages
+from minik8s.kubelet.cri.docker.podcgroups import PodCgroups
+from minik8s.kubelet.cri.docker.sandboxes import Sandboxes
 from minik8s.kubelet.cri.docker.sessions import DockerSession
+from minik8s.kubelet.cri.docker.watcher import Watcher
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.execsync import finish
 from minik8s.kubelet.cri.pins import Pins
@@ -30,6 +29,7 @@ from minik8s.kubelet.criapi import ContainerState, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import hostimage, replaced
 from minik8s.kubelet.network.factory import network
 from minik8s.kubelet.network.interface import Plugins
+from minik8s.util.linux.privileges import has_root
 
 logger = logging.getLogger(__name__)
 
@@ -73,7 +73,7 @@ class DockerRuntime:
         """Connect to the engine, resume copying logs, watch events, and take over an earlier kubelet's sandboxes."""
         await self._engine.start()
         self._state_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
-        if has_root() or _containerized.is_enabled():  # a rootless engine's containers share its user namespace
+        if has_root() or containerized.is_enabled():  # a rootless engine's containers share its user namespace
             self._sandboxes.network = network(self._state_dir / "network", self._cni)
             await self._pod_cgroups.start(self._engine)
         else:

@@ -9,13 +9,13 @@ import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
-from minik8s.componentbase import wait
-from minik8s.componentbase.linux import syscalls
-from minik8s.componentbase.net import relay
-from minik8s.kubelet.cri.docker._readahead import ReadAhead
 from minik8s.kubelet.cri.docker.engine import Engine
+from minik8s.kubelet.cri.docker.readahead import ReadAhead
 from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, EngineStream, frames, request
 from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
+from minik8s.net import relay
+from minik8s.util import wait
+from minik8s.util.linux import syscalls
 
 logger = logging.getLogger(__name__)
 

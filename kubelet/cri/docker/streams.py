@@ -12,8 +12,8 @@ from urllib.parse import urlencode
 import httptools
 import orjson
 
-from minik8s.componentbase.net import httpstream
 from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
+from minik8s.net import httpstream
 
 _MAX_HEAD = 65536
 _READ_BYTES = 65536

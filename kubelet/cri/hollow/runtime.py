@@ -11,11 +11,10 @@ from functools import lru_cache
 from ipaddress import ip_address, ip_network
 from typing import NoReturn
 
+from minik8s.api.hollowbehavior import Behavior
+from minik8s.api.podresources import is_sidecar
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.hollowbehavior import Behavior
-from minik8s.apimachinery.podresources import is_sidecar
 from minik8s.apimachinery.release import BUILD
-from minik8s.componentbase.world import current_world
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.criapi import (
     Container,
@@ -34,6 +33,7 @@ from minik8s.kubelet.criapi import (
     RuntimeServiceError,
     SandboxState,
 )
+from minik8s.util.world import current_world
 
 NAME = "hollow"
 NO_PROCESS = "the pod is on a hollow node, where containers run no process"

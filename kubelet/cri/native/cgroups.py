@@ -13,12 +13,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from minik8s.componentbase.linux.cgroups import CONTROLLERS, delegated, mounted, writable
-from minik8s.componentbase.linux.cgroups import Hierarchies as Hierarchies
-from minik8s.componentbase.linux.cgroups import parse_mountinfo as parse_mountinfo
 from minik8s.kubelet.cri.native import cpusets, devices, hugetlb
 from minik8s.kubelet.cri.shim.processes import kill_listed
 from minik8s.kubelet.criapi import LinuxResources, PodSandboxConfig, RuntimeServiceError
+from minik8s.util.linux.cgroups import CONTROLLERS, delegated, mounted, writable
+from minik8s.util.linux.cgroups import Hierarchies as Hierarchies
+from minik8s.util.linux.cgroups import parse_mountinfo as parse_mountinfo
 
 logger = logging.getLogger(__name__)
 

@@ -16,8 +16,6 @@ import socket
 import time
 from typing import Any
 
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import trees
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.native import devices, plain, spec, usage
 from minik8s.kubelet.cri.native.images import NativeImages, only_host_image
@@ -28,6 +26,8 @@ from minik8s.kubelet.cri.native.sandboxes import Sandboxes
 from minik8s.kubelet.cri.native.shimclient import ShimConnection, ShimGone
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
 from minik8s.kubelet.criapi import ContainerState, NotFound, RuntimeServiceError
+from minik8s.util import wait
+from minik8s.util.host import trees
 
 logger = logging.getLogger(__name__)
 

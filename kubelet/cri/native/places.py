@@ -4,7 +4,7 @@ import hashlib
 import os
 from pathlib import Path
 
-from minik8s._images import layout
+from minik8s.images import layout
 
 #: The spawner's and every monitor's arguments end with this marker and the state directory, so purge can find them.
 MARK = "mk8s-native"

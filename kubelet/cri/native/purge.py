@@ -13,13 +13,13 @@ from pathlib import Path
 
 import orjson
 
-from minik8s._images import layout
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import trees
+from minik8s.images import layout
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import MARK, cgroup_key, default_store, state_directory
 from minik8s.kubelet.cri.shim.processes import kill_listed, start_time
 from minik8s.kubelet.network.cni import attachment
+from minik8s.util import wait
+from minik8s.util.host import trees
 
 #: How long to wait while none of the killed processes exits.
 _SECONDS = 30.0

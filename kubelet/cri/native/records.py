@@ -17,8 +17,8 @@ from typing import Any, TypeVar
 
 import orjson
 
-from minik8s.componentbase.host import statefile, trees
 from minik8s.kubelet import criapi
+from minik8s.util.host import statefile, trees
 
 logger = logging.getLogger(__name__)
 

@@ -8,9 +8,7 @@ import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-from minik8s._images import imagecache
-from minik8s.componentbase.linux import netns
-from minik8s.componentbase.linux.privileges import other_users
+from minik8s.images import imagecache
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri import apparmor, privileges
 from minik8s.kubelet.cri.execsync import finish
@@ -29,6 +27,8 @@ from minik8s.kubelet.cri.shim import landlock
 from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network.factory import network
 from minik8s.kubelet.network.interface import Plugins
+from minik8s.util.linux import netns
+from minik8s.util.linux.privileges import other_users
 
 logger = logging.getLogger(__name__)
 

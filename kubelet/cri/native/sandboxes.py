@@ -9,8 +9,6 @@ import secrets
 import time
 from pathlib import Path
 
-from minik8s.componentbase.host import trees
-from minik8s.componentbase.linux import netns
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri import podfiles
 from minik8s.kubelet.cri.native import spec
@@ -20,6 +18,8 @@ from minik8s.kubelet.cri.native.spawning import receive
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
 from minik8s.kubelet.criapi import NamespaceMode, NotFound, RuntimeServiceError, SandboxState
+from minik8s.util.host import trees
+from minik8s.util.linux import netns
 
 logger = logging.getLogger(__name__)
 

@@ -7,9 +7,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase import wait
 from minik8s.kubelet.cri.shim import wire
 from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.util import wait
 
 _TIMEOUT_SECONDS = 30.0
 _KILLED = 137  # the exit code after SIGKILL

@@ -47,8 +47,6 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase.linux import netns
-from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri.native import plain
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
@@ -62,6 +60,8 @@ from minik8s.kubelet.cri.shim.identity import ALL, CAPABILITIES, capability_mask
 from minik8s.kubelet.cri.shim.landlock import has_scopes
 from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
 from minik8s.kubelet.images.host import listings_directory
+from minik8s.util.linux import netns
+from minik8s.util.linux.privileges import other_users
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 SHM_SIZE = 64 << 20  # Docker's and containerd's default

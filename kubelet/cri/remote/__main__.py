@@ -5,7 +5,7 @@ import sys
 
 import orjson
 
-from minik8s.kubelet.cri.remote import _verbose
+from minik8s.kubelet.cri.remote import verbose
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.criapi import RuntimeServiceError
@@ -21,7 +21,7 @@ async def _describe(endpoint: str) -> dict[str, str]:
     try:
         version = await connection.call(pb.VersionRequest(version="v1"), _SECONDS)
         status = await connection.call(pb.StatusRequest(verbose=True), _SECONDS)
-        image = _verbose.sandbox_image(status.info)
+        image = verbose.sandbox_image(status.info)
         is_missing = False
         if image and not image.startswith(hostimage.PREFIX):  # the kubelet loads its own
             found = await connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image)), _SECONDS)

@@ -11,16 +11,16 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Any
 
-from minik8s._images.manifest import document
-from minik8s._images.references import parse, try_parse
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import programs
+from minik8s.images.manifest import document
+from minik8s.images.references import parse, try_parse
 from minik8s.kubelet.cri.pauseprogram import program
-from minik8s.kubelet.cri.remote import _crio, _verbose, messages
+from minik8s.kubelet.cri.remote import crio, messages, verbose
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.images import folder, host, hostimage
+from minik8s.util import wait
+from minik8s.util.host import programs
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +46,7 @@ class RemoteImages:
 
     async def is_crio(self) -> bool:
         """Return whether the runtime is CRI-O, whose images are loaded with skopeo and not with ``ctr``."""
-        return await self._runtime() == _crio.NAME
+        return await self._runtime() == crio.NAME
 
     async def _runtime(self) -> str:
         if not self._runtime_name:
@@ -59,7 +59,7 @@ class RemoteImages:
     async def list_images(self) -> list[Image]:
         images = await self._list_with_marks()
         if await self.is_crio():
-            return list(map(_crio.without_marks, images))
+            return list(map(crio.without_marks, images))
         for image in images:
             is_ours = any(tag.startswith(OURS) for tag in image.repo_tags)
             is_imported = bool(image.repo_tags) and not image.repo_digests  # so it may not exist in any registry
@@ -85,7 +85,7 @@ class RemoteImages:
         if not response.HasField("image"):
             return None
         found = messages.image(response.image)
-        return _crio.without_marks(found) if await self.is_crio() else found
+        return crio.without_marks(found) if await self.is_crio() else found
 
     async def own_program_paths(self, image: Image) -> list[str] | None:
         """Decide whether containers of ``image`` need the host's program directories (such as ``/usr``) bind-mounted,
@@ -99,17 +99,17 @@ class RemoteImages:
         if not hostimage.is_built_on_host(image.repo_tags):
             return None
         response = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image.id), verbose=True))
-        return hostimage.own_paths(_verbose.image_labels(response.info))
+        return hostimage.own_paths(verbose.image_labels(response.info))
 
     async def configuration(self, image: Image) -> dict[str, Any]:
         """Return an image's OCI configuration."""
         response = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image.id), verbose=True))
-        return _verbose.image_configuration(response.info)
+        return verbose.image_configuration(response.info)
 
     async def export(self, image: Image, archive: str) -> None:
         """Write an image to a file."""
         if await self.is_crio():
-            await _crio.export(self._connection.path, image, archive)
+            await crio.export(self._connection.path, image, archive)
             return
         await self._ctr(
             "images", "export", "--skip-manifest-json", archive, [*image.repo_tags, *image.repo_digests, image.id][0]
@@ -147,7 +147,7 @@ class RemoteImages:
     async def remove_image(self, image: str) -> None:
         if await self.is_crio() and (found := await self._image_status(image)):
             # By name, CRI-O removes only that tag, and would keep the image for its marks.
-            if len(_crio.names(found)) <= 1:
+            if len(crio.names(found)) <= 1:
                 image = found.id
             elif _full_name(image) in found.repo_tags:
                 image = _full_name(image)
@@ -175,7 +175,7 @@ class RemoteImages:
                 archive.flush()
                 if await self.is_crio():
                     path = f"/proc/{os.getpid()}/fd/{archive.fileno()}"  # skopeo cannot name a file with a colon
-                    await _crio.copy_in(self._connection.path, f"docker-archive:{path}", [name])
+                    await crio.copy_in(self._connection.path, f"docker-archive:{path}", [name])
                 else:
                     async with self.replacing() if name in self._built else nullcontext():
                         await self.load(archive.name)
@@ -208,11 +208,11 @@ class RemoteImages:
     async def load_into_crio(self, directory: str, tags: list[str], image_id: str) -> None:
         """Load an image in skopeo's ``dir`` format under these full names, and free those that loads have replaced."""
         is_new = all(image.id != image_id for image in await self._list_with_marks())
-        await _crio.copy_in(self._connection.path, f"dir:{directory}", tags, image_id if is_new else "")
+        await crio.copy_in(self._connection.path, f"dir:{directory}", tags, image_id if is_new else "")
         image = await self._look_up(tags[0])
         if image is None or image.id != image_id:
             raise RuntimeServiceError(f"skopeo copied {tags[0]}, but CRI-O does not show it")
-        for image in filter(_crio.is_replaced, await self._list_with_marks()):
+        for image in filter(crio.is_replaced, await self._list_with_marks()):
             with suppress(RuntimeServiceError):  # CRI-O refuses while a container has it; a later load frees it
                 await self.remove_image(image.id)
 

@@ -17,10 +17,10 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import PodNetwork
+from minik8s.util.linux.rtnetlink import Rtnetlink
 
 logger = logging.getLogger(__name__)
 

@@ -11,16 +11,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase import wait
-from minik8s.componentbase.linux import cgroups, syscalls
-from minik8s.componentbase.linux.privileges import has_root, other_users
 from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri import apparmor, cdi, hostprograms
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.native.cgroups import POD_LIMITS, Cgroups, detect, detect_delegated
 from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.cri.portforward import connect
-from minik8s.kubelet.cri.remote import _crio, _verbose, messages
+from minik8s.kubelet.cri.remote import crio, messages, verbose
 from minik8s.kubelet.cri.remote.connection import Connection, Deadline, Unimplemented
 from minik8s.kubelet.cri.remote.events import Seen, watch
 from minik8s.kubelet.cri.remote.images import PAUSE, RemoteImages
@@ -30,6 +27,9 @@ from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.remote.streaming import StreamingSession, stream
 from minik8s.kubelet.cri.shim import paths
 from minik8s.kubelet.criapi import ContainerState, ImageNotFound, NamespaceMode, NotFound, RuntimeServiceError
+from minik8s.util import wait
+from minik8s.util.linux import cgroups, syscalls
+from minik8s.util.linux.privileges import has_root, other_users
 
 logger = logging.getLogger(__name__)
 
@@ -81,7 +81,7 @@ class RemoteRuntime:
 
     @property
     def _is_crio(self) -> bool:
-        return self._version[0] == _crio.NAME
+        return self._version[0] == crio.NAME
 
     async def start(self) -> None:
         """Connect, detect the runtime's network plugin, features and cgroup driver, and start the background tasks."""
@@ -90,26 +90,26 @@ class RemoteRuntime:
         response = await self._connection.call(pb.VersionRequest(version="v1"))
         self._version = (response.runtime_name, response.runtime_version)
         status = await self._connection.call(pb.StatusRequest(verbose=True))
-        self._uses_our_plugin = _verbose.uses_our_cni_plugin(status.info)
+        self._uses_our_plugin = verbose.uses_our_cni_plugin(status.info)
         runtime_namespace = await asyncio.to_thread(self._connection.network_namespace)
         self._moves_sandboxes = not self._uses_our_plugin and _is_other_network_namespace(runtime_namespace)
         self._lowest_oom_score = await asyncio.to_thread(self._connection.lowest_oom_score)
         if self._lowest_oom_score is not None:
             logger.info("the runtime lacks CAP_SYS_RESOURCE: no oom_score_adj is below %d", self._lowest_oom_score)
-        self._supports_cdi = _supports_cdi(*self._version, _verbose.config(status.info))
+        self._supports_cdi = _supports_cdi(*self._version, verbose.config(status.info))
         default = next((h.features for h in status.runtime_handlers if not h.name), pb.RuntimeHandlerFeatures())
         self._features = criapi.RuntimeFeatures(
             recursive_read_only_mounts=default.recursive_read_only_mounts,
             supplemental_groups_policy=status.features.supplemental_groups_policy,
             unenforced_limits=self._cgroups.unenforced_limits() if other_users() else (),
         )
-        if self._uses_our_plugin or _verbose.names_image(status.info, PAUSE):
+        if self._uses_our_plugin or verbose.names_image(status.info, PAUSE):
             await self._images.ensure_pause()
         try:
             driver = (await self._connection.call(pb.RuntimeConfigRequest())).linux.cgroup_driver
             self._systemd = driver == pb.SYSTEMD
         except Unimplemented:
-            self._systemd = messages.uses_systemd_cgroups(_verbose.config(status.info))
+            self._systemd = messages.uses_systemd_cgroups(verbose.config(status.info))
         unenforced = POD_LIMITS if self._systemd else self._cgroups.unenforced_pod_limits()
         self._features = replace(self._features, unenforced_pod_limits=unenforced)
         if self._pod_cidr:
@@ -221,7 +221,7 @@ class RemoteRuntime:
         response = await self._connection.call(pb.PodSandboxStatusRequest(pod_sandbox_id=pod_sandbox_id, verbose=True))
         if response.status.state != pb.SANDBOX_READY:
             raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not running")
-        if pid := _verbose.pid(response.info):
+        if pid := verbose.pid(response.info):
             yield f"/proc/{pid}/ns/net"
             return
         runtime = await asyncio.to_thread(self._connection.process_directory)
@@ -230,7 +230,7 @@ class RemoteRuntime:
         if response.status.linux.namespaces.options.network == pb.NODE:
             yield f"{runtime}/ns/net"
             return
-        pinned = _verbose.pinned_network_namespace(response.info)
+        pinned = verbose.pinned_network_namespace(response.info)
         try:
             descriptor = paths.inside(f"{runtime}/root", pinned)  # the kubelet may have other mounts
         except OSError as error:
@@ -384,7 +384,7 @@ class RemoteRuntime:
         name = response.status.annotations.get(messages.STOP_SIGNAL)
         if not name or response.status.state != pb.CONTAINER_RUNNING:
             return False
-        pid = _verbose.pid(response.info)
+        pid = verbose.pid(response.info)
         if not pid:
             logger.warning("cannot send %s to container %s: the runtime shows no process", name, container_id[:12])
             return False
@@ -462,7 +462,7 @@ class RemoteRuntime:
         """Return the pid of a container's main process; 0 if it is not running."""
         response = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id, verbose=True))
         running = response.status.state == pb.CONTAINER_RUNNING
-        return _verbose.pid(response.info) if running else 0
+        return verbose.pid(response.info) if running else 0
 
     async def writable_layer_usage(self, container_id: str, *, inodes: bool = False) -> int:
         """Return the bytes or inodes in a container's writable layer, as of the runtime's last measurement."""

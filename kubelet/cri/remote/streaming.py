@@ -11,10 +11,10 @@ from urllib.parse import urlsplit
 
 import orjson
 
-from minik8s.componentbase.net import httpstream, relay
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
+from minik8s.net import httpstream, relay
 
 _PROTOCOL = "v4.channel.k8s.io"  # the first version whose error stream carries the exit code
 _MAX_STATUS = 1 << 20

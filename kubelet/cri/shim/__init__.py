@@ -6,8 +6,8 @@ relative imports.
 
 :mod:`.spawner` forks. :mod:`.monitor` supervises one container and :mod:`.execs` its exec processes. :mod:`.launch`
 joins the namespaces that a :mod:`.pause` process holds. :mod:`.rootfs` builds the root filesystem, with symlink-safe
-:mod:`.paths`, checked mount points (:mod:`._mounts`), its own ``/dev`` (:mod:`._dev`), :mod:`.anonymous` volumes,
-recorded deletions (:mod:`._whiteouts`) and the host's :mod:`.programs`, without their :mod:`.private` files.
+:mod:`.paths`, checked mount points (:mod:`.mounts`), its own ``/dev`` (:mod:`.dev`), :mod:`.anonymous` volumes,
+recorded deletions (:mod:`.whiteouts`) and the host's :mod:`.programs`, without their :mod:`.private` files.
 :mod:`.identity` sets the user, groups and capabilities; without subordinate ids, that takes :mod:`.singleuser`, and
 :mod:`.subids` explains what still fails. Trusted processes talk over :mod:`.wire`; those inside a container use
 :mod:`.handshake`. :mod:`.processes` identifies and kills processes, and :mod:`.syscalls` wraps system calls.

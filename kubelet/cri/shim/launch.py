@@ -29,7 +29,7 @@ import stat
 import sys
 from posixpath import isfile, join
 
-from . import _dev, apparmor, handshake, identity, landlock, paths, rootfs, singleuser, syscalls, users
+from . import apparmor, dev, handshake, identity, landlock, paths, rootfs, singleuser, syscalls, users
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -150,7 +150,7 @@ def process(spec: dict[str, Any], target: int, sync: _socket.socket, stdio: tupl
         if spec["tty"]:
             _open_terminal(spec, sync)
         elif spec.get("null_stdin"):
-            _dev.use_null_as_stdin()
+            dev.use_null_as_stdin()
         environment = _assume_identity(spec, nested)
         # The second process closes the socket at once: a copy held by the pod would delay the response.
         error_read, error_write = posix.pipe2(posix.O_CLOEXEC | posix.O_NONBLOCK)

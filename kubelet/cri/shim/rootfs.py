@@ -12,7 +12,7 @@ import posix
 import stat
 from posixpath import basename, normpath
 
-from . import _dev, _mounts, _whiteouts, anonymous, identity, paths, programs, syscalls
+from . import anonymous, dev, identity, mounts, paths, programs, syscalls, whiteouts
 from .syscalls import MS_BIND, MS_NODEV, MS_NOEXEC, MS_NOSUID, MS_PRIVATE, MS_RDONLY, MS_REC, MS_SHARED, MS_SLAVE, mount
 
 TYPE_CHECKING = False
@@ -110,13 +110,13 @@ def build(
     )
     _mount_proc(root, spec, note)
     _mount_sys(root, spec)
-    dev = _dev.create(root, spec, shm, note)
-    null = paths.beneath(dev, "null")  # opened now, since a volume may cover it
-    _dev.reopen_stdin(null)
+    devices = dev.create(root, spec, shm, note)
+    null = paths.beneath(devices, "null")  # opened now, since a volume may cover it
+    dev.reopen_stdin(null)
     _mask_private(root, sources.private, [normpath(mount[1]) for mount in spec["mounts"]], null)
     for path in spec["hide"]:
         try:
-            _mounts.mask(root, path, null, "size=4k,mode=000")
+            mounts.mask(root, path, null, "size=4k,mode=000")
         except PermissionError:
             if not any(path.startswith(directory + "/") for directory in sources.disowned):  # else nobody gets there
                 raise
@@ -124,13 +124,13 @@ def build(
         if target in spec["recursive_readonly"]:
             syscalls.make_readonly(sources.volumes[target], recursive=True)
         _mount_volume(root, target, sources.volumes[target], readonly, propagation)
-    _dev.create_links(dev)
-    console = _dev.create_console(dev) if spec["tty"] else -1
+    dev.create_links(devices)
+    console = dev.create_console(devices) if spec["tty"] else -1
     # After the volumes, one of which may be the node's /proc or /sys.
     for path in spec["readonly_paths"]:
-        _mounts.make_readonly(root, path)
+        mounts.make_readonly(root, path)
     for path in spec["masked"]:
-        _mounts.mask(root, path, null, "size=0")
+        mounts.mask(root, path, null, "size=0")
     enter(root)
     return (uid, gid, groups), console
 
@@ -142,7 +142,7 @@ def _mask_private(root: str, private: list[str], targets: list[str], null: int) 
             if any(target.startswith(path + "/") for target in targets):
                 mount("tmpfs", inside(root, path), "tmpfs", MS_NODEV, "size=64k,mode=755")
             else:
-                _mounts.mask(root, path, null, "size=4k,mode=755")
+                mounts.mask(root, path, null, "size=4k,mode=755")
         except FileNotFoundError:  # it has just been removed
             continue
 
@@ -161,7 +161,7 @@ def finish(spec: dict[str, Any], console: int = -1) -> None:
         mount(paths.by_descriptor(0), paths.by_descriptor(console), "", MS_BIND)
         posix.close(console)
     if spec["readonly"]:
-        _mounts.remount_readonly("/")
+        mounts.remount_readonly("/")
 
 
 def assemble(spec: dict[str, Any], sources: Sources, note: Callable[[str], None]) -> str:
@@ -187,8 +187,8 @@ def assemble(spec: dict[str, Any], sources: Sources, note: Callable[[str], None]
 
 
 def with_whiteouts(spec: dict[str, Any]) -> dict[str, Any]:
-    """Return the spec with the layers that apply its image's recorded deletions (see :mod:`._whiteouts`)."""
-    return spec | {"lower": _whiteouts.add_layers(spec["layers"], spec["lower"], spec["directory"] + "/whiteouts")}
+    """Return the spec with the layers that apply its image's recorded deletions (see :mod:`.whiteouts`)."""
+    return spec | {"lower": whiteouts.add_layers(spec["layers"], spec["lower"], spec["directory"] + "/whiteouts")}
 
 
 def _mount_layers(target: str, flags: int, layers: str, lower: list[str], options: str) -> None:
@@ -220,7 +220,7 @@ def images(spec: dict[str, Any]) -> Trees:
     trees = {}
     options = ",userxattr" if spec["mode"] == "user" else ""
     for number, (target, (layers, names, path)) in enumerate(spec["images"].items()):
-        lower = _whiteouts.add_layers(layers, names, f"{spec['directory']}/whiteouts-{number}")
+        lower = whiteouts.add_layers(layers, names, f"{spec['directory']}/whiteouts-{number}")
         # An overlay without an upper layer needs two lower ones, so the empty mount point is added as one.
         _mount_layers(mount_point, MS_RDONLY | MS_NODEV, layers, [*lower, mount_point], options)
         try:
@@ -283,7 +283,7 @@ def inside(root: str, path: str) -> str:
 
 
 def _mount_proc(root: str, spec: dict[str, Any], note: Callable[[str], None]) -> None:
-    target = _mounts.ordinary_directory(root, "/proc")
+    target = mounts.ordinary_directory(root, "/proc")
     try:
         mount("proc", target, "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC)
     except PermissionError:
@@ -297,7 +297,7 @@ def _mount_proc(root: str, spec: dict[str, Any], note: Callable[[str], None]) ->
 def _mount_sys(root: str, spec: dict[str, Any]) -> None:
     """Mount ``/sys`` and ``/sys/fs/cgroup``, read-only unless the container is privileged."""
     flags = MS_NOSUID | MS_NODEV | MS_NOEXEC | (0 if spec["privileged"] else MS_RDONLY)
-    target = _mounts.ordinary_directory(root, "/sys")
+    target = mounts.ordinary_directory(root, "/sys")
     views = spec["cgroup_view"]
     try:
         mount("sysfs", target, "sysfs", flags)
@@ -319,13 +319,13 @@ def _mount_sys(root: str, spec: dict[str, Any]) -> None:
         return
     mount("tmpfs", mount_point, "tmpfs", flags & ~MS_RDONLY, "mode=755,size=64k")
     for name, fstype, controllers in views:
-        hierarchy = _mounts.create_mount_point(root, f"{_CGROUPS}/{name}", directory=True)
+        hierarchy = mounts.create_mount_point(root, f"{_CGROUPS}/{name}", directory=True)
         mount("cgroup", hierarchy, fstype, flags, controllers)
         if "," in name:  # cpu,cpuacct: programs look for each controller by its own name
             for controller in name.split(","):
                 posix.symlink(name, f"{inside(root, _CGROUPS)}/{controller}")
     if flags & MS_RDONLY:
-        _mounts.remount_readonly(inside(root, _CGROUPS))
+        mounts.remount_readonly(inside(root, _CGROUPS))
 
 
 def _bind_readonly(source: str, target: str) -> None:
@@ -340,7 +340,7 @@ def _bind_readonly(source: str, target: str) -> None:
 
 def _mount_volume(root: str, target: str, tree: int, readonly: bool, propagation: str) -> None:
     directory = stat.S_ISDIR(posix.fstat(tree).st_mode)
-    mount_point = _mounts.create_mount_point(root, target, directory=directory, source=tree)
+    mount_point = mounts.create_mount_point(root, target, directory=directory, source=tree)
     try:
         syscalls.move_mount(tree, mount_point)
     except OSError as error:
@@ -349,7 +349,7 @@ def _mount_volume(root: str, target: str, tree: int, readonly: bool, propagation
         raise OSError(error.errno, f'error mounting a volume at "{target}": {reason}') from error
     mounted = paths.by_descriptor(tree)  # not by name, which a pod may have swapped by now
     if readonly:
-        _mounts.remount_readonly(mounted)
+        mounts.remount_readonly(mounted)
     # Inside a Bidirectional volume, the kernel has just made it shared.
     mount("", mounted, "", _PROPAGATION[propagation] | MS_REC)
 

@@ -16,12 +16,12 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase.host import statefile
-from minik8s.componentbase.linux import syscalls
-from minik8s.kubelet import cnifiles
+from minik8s.kubelet.network import cnifiles
 from minik8s.kubelet.network.cni import plugin
 from minik8s.kubelet.network.cni.configuration import Configuration, offered
 from minik8s.kubelet.network.cni.plugin import PluginError
+from minik8s.util.host import statefile
+from minik8s.util.linux import syscalls
 
 logger = logging.getLogger(__name__)
 

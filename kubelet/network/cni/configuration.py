@@ -4,8 +4,8 @@ import re
 from dataclasses import dataclass
 from typing import Any
 
-from minik8s.componentbase.formats import gostructs
-from minik8s.kubelet import _nodeview
+from minik8s.kubelet import nodeview
+from minik8s.util.formats import gostructs
 
 #: Their results all have ``ips``; older ones look different.
 _VERSIONS = ("0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
@@ -39,7 +39,7 @@ def find(folder: str) -> tuple[Configuration | None, str]:
     problems = []
     try:
         files = [
-            file for name, file in _nodeview.files(folder).items() if name.endswith((".conf", ".conflist", ".json"))
+            file for name, file in nodeview.files(folder).items() if name.endswith((".conf", ".conflist", ".json"))
         ]
     except OSError as error:
         return None, f"{folder}: {error.strerror}"

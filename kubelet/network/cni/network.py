@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery import quantity
-from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.criapi import PodSandboxConfig, RuntimeServiceError
 from minik8s.kubelet.network import hostports
 from minik8s.kubelet.network.cni.attachment import Attachment, load
@@ -15,6 +14,7 @@ from minik8s.kubelet.network.cni.configuration import Configuration, find
 from minik8s.kubelet.network.cni.plugin import PluginError
 from minik8s.kubelet.network.interface import Plugins
 from minik8s.kubelet.network.namespaces import entered
+from minik8s.util.linux.rtnetlink import Rtnetlink
 
 logger = logging.getLogger(__name__)
 

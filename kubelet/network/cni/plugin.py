@@ -12,8 +12,8 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase.formats import gostructs
-from minik8s.componentbase.linux import syscalls
+from minik8s.util.formats import gostructs
+from minik8s.util.linux import syscalls
 
 INTERFACE = "eth0"
 #: The reference plugins that others build on.

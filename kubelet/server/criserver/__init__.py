@@ -8,7 +8,7 @@ protobuf are not even imported. :mod:`.service` has the calls, :mod:`.messages` 
 import socket
 from pathlib import Path
 
-from minik8s.kubelet import _unixsocket
+from minik8s.kubelet import unixsocket
 from minik8s.kubelet.criapi import ImageService, RuntimeService
 
 
@@ -20,4 +20,4 @@ async def serve(path: Path, runtime: RuntimeService, images: ImageService) -> No
 
         await service.run(listener, runtime, images)
 
-    await _unixsocket.serve_on_demand(path, run)
+    await unixsocket.serve_on_demand(path, run)

@@ -7,10 +7,10 @@ import os
 from dataclasses import asdict
 from typing import Any
 
-from minik8s.etcd_raft.grpc.status import Code, RpcError
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.remote import messages as outgoing
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
+from minik8s.net.grpc.status import Code, RpcError
 
 # --- messages to dataclasses ---
 

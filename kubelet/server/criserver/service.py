@@ -16,11 +16,8 @@ from typing import Any, TypeVar
 import orjson
 from google.protobuf.message import DecodeError
 
-from minik8s.componentbase.host import du
 from minik8s.componentbase.process import first_failure
-from minik8s.etcd_raft.grpc.server import Server, ServerConnection, ServerStream, Unary
-from minik8s.etcd_raft.grpc.status import Code, RpcError
-from minik8s.kubelet import _unixsocket, criapi
+from minik8s.kubelet import criapi, unixsocket
 from minik8s.kubelet.cri.native.runtime import NativeRuntime
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.kuberuntime.runtimeclass import HANDLERS
@@ -28,6 +25,9 @@ from minik8s.kubelet.server import streams
 from minik8s.kubelet.server.criserver import messages
 from minik8s.kubelet.server.criserver.streaming import StreamingServer
 from minik8s.kubelet.streaming.remotecommand import StreamOptions
+from minik8s.net.grpc.server import Server, ServerConnection, ServerStream, Unary
+from minik8s.net.grpc.status import Code, RpcError
+from minik8s.util.host import du
 
 _Listed = TypeVar("_Listed", criapi.PodSandbox, criapi.Container)
 _MAX_MESSAGE = 16 << 20  # as upstream's clients
@@ -40,7 +40,7 @@ async def run(listener: socket.socket, runtime: criapi.RuntimeService, images: c
     methods = _methods(RuntimeService(runtime, streaming)) | _methods(ImageService(images, runtime.image_directory))
     server = Server(methods, max_message=_MAX_MESSAGE)
     try:
-        await first_failure(streaming.run(), _unixsocket.accept(listener, lambda: ServerConnection(server)))
+        await first_failure(streaming.run(), unixsocket.accept(listener, lambda: ServerConnection(server)))
     finally:
         await server.stop(0)
 

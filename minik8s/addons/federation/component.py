@@ -2,17 +2,17 @@
 
 import logging
 
-from minik8s.addons.federation._bindings import BindingController
-from minik8s.addons.federation._clusters import ClusterController
-from minik8s.addons.federation._hub import Hub
-from minik8s.addons.federation._policies import PolicyController
+from minik8s.addons.federation.bindings import BindingController
+from minik8s.addons.federation.clusters import ClusterController
+from minik8s.addons.federation.hub import Hub
 from minik8s.addons.federation.options import Options
+from minik8s.addons.federation.policies import PolicyController
 from minik8s.componentbase import liveness
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
-from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, failureevents
 from minik8s.kubeclient.leaderelection import LostLeadership, run_with_leader_election
+from minik8s.util.world import MACHINE, World, enter
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,7 @@ from ipaddress import IPv4Address
 from minik8s.addons.ingress.routes import Target
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.net.hollowaddress import is_hollow_endpoint
+from minik8s.net.hollowaddress import is_hollow_endpoint
 
 SERVICE_LABEL = "kubernetes.io/service-name"
 Address = tuple[str, int]

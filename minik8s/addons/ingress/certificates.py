@@ -6,10 +6,10 @@ from collections.abc import Iterable
 
 from minik8s.addons.ingress.routes import by_age, http_paths
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.auth.tlsalerts import AlertingContext
-from minik8s.componentbase.auth.tlsfiles import TlsFiles
-from minik8s.componentbase.host import system
-from minik8s.componentbase.net.listeners import CIPHERS
+from minik8s.net.listeners import CIPHERS
+from minik8s.net.tls.tlsalerts import AlertingContext
+from minik8s.net.tls.tlsfiles import TlsFiles
+from minik8s.util.host import system
 
 SECRET_TYPE = "kubernetes.io/tls"
 #: Handshakes block the event loop: signing takes 10 ms with an RSA key of this size, and a second with four times the

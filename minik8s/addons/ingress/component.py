@@ -13,16 +13,17 @@ from minik8s.addons.ingress.gatewayapi import GROUP
 from minik8s.addons.ingress.gatewayapi.controller import GatewayController
 from minik8s.addons.ingress.options import Options
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import liveness, wait
-from minik8s.componentbase.auth.tlsalerts import AlertingContext
-from minik8s.componentbase.auth.tlsfiles import TlsFiles
+from minik8s.componentbase import liveness
 from minik8s.componentbase.health import HealthServer
-from minik8s.componentbase.host import system
-from minik8s.componentbase.net.listeners import CIPHERS, listen
 from minik8s.componentbase.process import first_failure
-from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, failureevents
 from minik8s.kubeclient.definitions import wait_established
+from minik8s.net.listeners import CIPHERS, listen
+from minik8s.net.tls.tlsalerts import AlertingContext
+from minik8s.net.tls.tlsfiles import TlsFiles
+from minik8s.util import wait
+from minik8s.util.host import system
+from minik8s.util.world import MACHINE, World, enter
 
 log = logging.getLogger(__name__)
 

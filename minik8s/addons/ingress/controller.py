@@ -4,14 +4,14 @@ import asyncio
 from collections.abc import Callable, Iterable, Iterator
 
 from minik8s.addons.ingress import certificates, routes
-from minik8s.addons.ingress._annotations import settings, table
-from minik8s.addons.ingress._annotations.rule import IngressRule, Site
-from minik8s.addons.ingress._annotations.table import Served
-from minik8s.addons.ingress._annotations.unsupported import NGINX, TRAEFIK
-from minik8s.addons.ingress._authsecrets import AuthSecrets
-from minik8s.addons.ingress._externalnames import ExternalNames
 from minik8s.addons.ingress.actions import RouteAction
+from minik8s.addons.ingress.annotations import settings, table
+from minik8s.addons.ingress.annotations.rule import IngressRule, Site
+from minik8s.addons.ingress.annotations.table import Served
+from minik8s.addons.ingress.annotations.unsupported import NGINX, TRAEFIK
+from minik8s.addons.ingress.authsecrets import AuthSecrets
 from minik8s.addons.ingress.backends import SERVICE_LABEL, Address, Backend, Backends
+from minik8s.addons.ingress.externalnames import ExternalNames
 from minik8s.addons.ingress.heads import Head
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object

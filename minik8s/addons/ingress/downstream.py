@@ -6,14 +6,14 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from minik8s.addons.ingress import heads
-from minik8s.addons.ingress._frontproxy import TrustedProxies
-from minik8s.addons.ingress._parser import CHUNKED, REQUESTS, Parser, request_line
 from minik8s.addons.ingress.actions import DirectResponse, RouteAction, changed
 from minik8s.addons.ingress.backends import Backend
 from minik8s.addons.ingress.exchange import BackendConnection, BackendPool, Exchange
+from minik8s.addons.ingress.frontproxy import TrustedProxies
+from minik8s.addons.ingress.parser import CHUNKED, REQUESTS, Parser, request_line
 from minik8s.addons.ingress.routes import BadPath
 from minik8s.addons.ingress.upstream import Expiring, Pool
-from minik8s.componentbase.net import relay
+from minik8s.net import relay
 
 #: Client timeouts: sending a request head, pausing in a body, idling, and leaving a response unread.
 _HEAD_SECONDS = 30.0

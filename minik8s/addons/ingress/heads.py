@@ -11,7 +11,7 @@ from functools import lru_cache
 from http import HTTPStatus
 from wsgiref.handlers import format_date_time
 
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 
 class Kind(IntEnum):

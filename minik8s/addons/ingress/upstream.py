@@ -7,11 +7,11 @@ from functools import cache
 from typing import Any, Protocol
 
 from minik8s.addons.ingress import heads
-from minik8s.addons.ingress._parser import CHUNKED, RESPONSES, UNTIL_CLOSE, Parser, status_line
 from minik8s.addons.ingress.actions import Timeouts, changed
 from minik8s.addons.ingress.backends import Address
 from minik8s.addons.ingress.exchange import LAST_CHUNK, ClientConnection, Exchange
-from minik8s.componentbase.net import relay
+from minik8s.addons.ingress.parser import CHUNKED, RESPONSES, UNTIL_CLOSE, Parser, status_line
+from minik8s.net import relay
 
 CONNECT_SECONDS = 3.0
 #: Default timeout for a backend to begin its response.

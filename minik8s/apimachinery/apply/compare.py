@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from minik8s.apimachinery.apply.fieldset import SELF, FieldSet, in_order
 from minik8s.apimachinery.apply.shape import DEDUCE, LEAF, MAP, STRUCT, Shape
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.formats import jsonvalue
+from minik8s.util.preemption import checkpoint
 
 MISSING: Final[Any] = object()
 

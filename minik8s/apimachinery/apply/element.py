@@ -12,7 +12,7 @@ import orjson
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.schema.depth import TOO_DEEP, too_deep
 from minik8s.apimachinery.stringcache import string_cache
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 _MAX_INT64_DIGITS = 19
 #: From this magnitude on, Go writes a float with an exponent.

@@ -21,7 +21,7 @@ from minik8s.apimachinery.apply.shape import Shape, shape_of
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.apimachinery.schema import decode
 from minik8s.apimachinery.schema.definitions import Schema
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 #: Converts an object to another API version and returns it with that version's schema; None if the version is not
 #: served.

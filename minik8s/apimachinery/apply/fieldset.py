@@ -14,7 +14,7 @@ from typing import Any
 
 from minik8s.apimachinery.apply import element
 from minik8s.apimachinery.apply.element import ElementError
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 FieldSet = dict[str, Any]
 Path = tuple[str, ...]

@@ -11,7 +11,7 @@ from minik8s.apimachinery.apply import fieldset
 from minik8s.apimachinery.apply.compare import MISSING
 from minik8s.apimachinery.apply.fieldset import FieldSet, is_member
 from minik8s.apimachinery.apply.shape import DEDUCE, DEDUCED, KEYED, LEAF, MAP, SET, STRUCT, Shape
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 
 def merge(live: Any, config: Any, shape: Shape) -> Any:

@@ -11,7 +11,7 @@ from minik8s.apimachinery.apply import element
 from minik8s.apimachinery.apply.element import ElementError
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.schema.definitions import Schema
-from minik8s.componentbase.preemption import uninterrupted
+from minik8s.util.preemption import uninterrupted
 
 LEAF, STRUCT, MAP, KEYED, SET, DEDUCE = range(6)
 

@@ -11,7 +11,7 @@ from minik8s.apimachinery.apply.element import ElementError, json_text
 from minik8s.apimachinery.apply.shape import DEDUCED, KEYED, SET, shape_of
 from minik8s.apimachinery.errors import go_type, quote
 from minik8s.apimachinery.schema.definitions import Schema
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 
 class TypedError(ValueError):

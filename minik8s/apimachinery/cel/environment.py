@@ -12,8 +12,8 @@ from minik8s.apimachinery.cel.library import DECLARED, KNOWN, PATCHES
 from minik8s.apimachinery.cel.tree import Node, Reader, parts
 from minik8s.apimachinery.cel.values import NAMES
 from minik8s.apimachinery.stringcache import expiring_cache
-from minik8s.componentbase import optional
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util import optional
+from minik8s.util.preemption import checkpoint
 
 #: The checker's built-in extensions. Upstream added them in 1.28 (optional), 1.29 (sets), 1.32 (two variables) and 1.34
 #: (lists). The built-in ``string`` is replaced by one that also accepts IP addresses.

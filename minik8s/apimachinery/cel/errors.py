@@ -8,7 +8,7 @@ rather than timing gives the same result on every machine.
 
 from typing import NoReturn
 
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 #: Upstream's limits: for one object or policy (``RuntimeCELCostBudget``), and for one expression (``PerCallLimit``).
 REQUEST_LIMIT = 10_000_000

@@ -18,7 +18,7 @@ from minik8s.apimachinery.cel.errors import Failure, NoSuchKey
 from minik8s.apimachinery.cel.functions import Dispatch
 from minik8s.apimachinery.cel.tree import Call, Comprehension, Constant, ListOf, MapOf, Node, Select, StructOf, Variable
 from minik8s.apimachinery.cel.values import NAMES, NO_SUCH_OVERLOAD, Optional, Struct, Type, UInt, has_key
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 Frame = list[Any]
 Run = Callable[[Frame], Any]

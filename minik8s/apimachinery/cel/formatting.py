@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 
 from minik8s.apimachinery.cel.values import Duration, Timestamp, duration, timestamp
-from minik8s.componentbase.formats.duration import parse_nanoseconds
+from minik8s.util.formats.duration import parse_nanoseconds
 
 _RFC3339 = re.compile(
     r"(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))", re.ASCII

@@ -7,7 +7,7 @@ from minik8s.apimachinery.cel.environment import Pool, check
 from minik8s.apimachinery.cel.errors import CALL_LIMIT, Budget, CompileError, OutOfBudget
 from minik8s.apimachinery.cel.evaluation import MISSING, Frame, build
 from minik8s.apimachinery.cel.tree import read
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 
 class Program:

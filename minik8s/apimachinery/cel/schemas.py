@@ -18,7 +18,7 @@ from minik8s.apimachinery.cel.escaping import RESERVED, escape
 from minik8s.apimachinery.cel.formatting import parse_duration, parse_timestamp
 from minik8s.apimachinery.cel.values import UnorderedList
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 _Field = descriptor_pb2.FieldDescriptorProto
 _PACKAGE: Final = "schema"

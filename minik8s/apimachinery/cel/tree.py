@@ -10,8 +10,8 @@ from typing import Any
 
 from minik8s.apimachinery.cel.escaping import unescape
 from minik8s.apimachinery.cel.values import UInt
-from minik8s.apimachinery.protowire import packed, wire
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.net.protowire import packed, wire
+from minik8s.util.preemption import checkpoint
 
 # Field numbers in cel-spec's checked.proto and syntax.proto, named MESSAGE_FIELD.
 _ANY_VALUE = 2

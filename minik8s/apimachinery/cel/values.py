@@ -14,8 +14,8 @@ import orjson
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.quantity import Quantity
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.formats import jsonvalue
+from minik8s.util.preemption import checkpoint
 
 T = TypeVar("T")
 

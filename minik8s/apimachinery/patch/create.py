@@ -13,7 +13,7 @@ from minik8s.apimachinery.patch import (
     strategic_diff,
 )
 from minik8s.apimachinery.schema.definitions import Schema
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 
 def two_way(original: Object, modified: Object, schema: Schema | None) -> tuple[Object, str]:

@@ -1,8 +1,8 @@
 """JSON merge patch (RFC 7386): null removes, objects merge, everything else replaces."""
 
 from minik8s.apimachinery.patch import Json
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.formats import jsonvalue
+from minik8s.util.preemption import checkpoint
 
 
 def apply(original: Json, patch: Json) -> Json:

@@ -6,8 +6,8 @@ import orjson
 
 from minik8s.apimachinery.patch import Json, PatchError
 from minik8s.apimachinery.schema.depth import TOO_DEEP, too_deep
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.formats import jsonvalue
+from minik8s.util.preemption import checkpoint
 
 MAX_OPERATIONS = 10_000
 #: The limit on the total bytes that copy operations add; each copy can double the document.

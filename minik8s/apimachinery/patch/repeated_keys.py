@@ -12,7 +12,7 @@ from typing import Any
 from minik8s.apimachinery.patch import Json
 from minik8s.apimachinery.patch.strategic import below, element_schema, field_of
 from minik8s.apimachinery.schema.definitions import Field, Schema
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 Map = dict[str, Json]
 

@@ -15,8 +15,8 @@ import orjson
 from minik8s.apimachinery.errors import go_type
 from minik8s.apimachinery.patch import Json, PatchError
 from minik8s.apimachinery.schema.definitions import Field, Schema
-from minik8s.componentbase.formats import jsonvalue
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.formats import jsonvalue
+from minik8s.util.preemption import checkpoint
 
 _DIRECTIVE = "$patch"
 _RETAIN = "$retainKeys"

@@ -11,7 +11,7 @@ from minik8s.apimachinery.patch import Json, PatchError
 from minik8s.apimachinery.patch.repeated_keys import first_occurrence
 from minik8s.apimachinery.patch.strategic import below, element_schema, field_of, strategy_of
 from minik8s.apimachinery.schema.definitions import Field, Schema
-from minik8s.componentbase.formats import jsonvalue
+from minik8s.util.formats import jsonvalue
 
 Map = dict[str, Json]
 

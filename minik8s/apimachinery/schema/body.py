@@ -9,7 +9,7 @@ import orjson
 from minik8s.apimachinery.schema.decoding import DecodeError
 from minik8s.apimachinery.schema.depth import TOO_DEEP, TOO_MANY, too_deep, too_many
 from minik8s.apimachinery.schema.path import Path, format_paths
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 
 class JSONParseError(DecodeError):

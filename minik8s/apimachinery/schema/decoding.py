@@ -18,7 +18,7 @@ from minik8s.apimachinery import quantity
 from minik8s.apimachinery.schema import formats
 from minik8s.apimachinery.schema.definitions import Field, Schema
 from minik8s.apimachinery.schema.path import Path, format_paths
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 
 class DecodeError(Exception):

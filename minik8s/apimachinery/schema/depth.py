@@ -8,7 +8,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 MAX_DEPTH = 200
 TOO_DEEP = "exceeded max depth"

@@ -4,7 +4,7 @@ from typing import Any
 
 from minik8s.apimachinery.schema.decoding import DecodeError
 from minik8s.apimachinery.schema.depth import MAX_OBJECTS, TOO_MANY, too_many
-from minik8s.componentbase.formats import reader
+from minik8s.util.formats import reader
 
 #: As many nodes as fit into the 1.5 MiB that the store takes, at two bytes each. Aliases may stand for as many
 #: characters as a JSON body can hold.

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.apimachinery import sourceranges
+from minik8s.api import sourceranges
 from minik8s.apimachinery.addresses import address as parse_address
 from minik8s.apimachinery.addresses import by_family
 from minik8s.apimachinery.addresspool import Address, AddressPool, Unavailable
@@ -24,9 +24,9 @@ from minik8s.cloud.provider import (
     require_node_ports,
     source_ranges_field,
 )
-from minik8s.componentbase.host import system
-from minik8s.componentbase.linux import netns
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.util.host import system
+from minik8s.util.linux import netns
+from minik8s.util.linux.privileges import has_root
 
 _UNPRIVILEGED_PORT_START = Path("/proc/sys/net/ipv4/ip_unprivileged_port_start")
 _TOPOLOGY_LABELS = {"topology.kubernetes.io/region": "local", "topology.kubernetes.io/zone": "local"}

@@ -8,8 +8,8 @@ from ipaddress import ip_network
 
 from minik8s.apimachinery.addresspool import Address
 from minik8s.cloud.provider import CloudError
-from minik8s.componentbase.linux import flowtable
-from minik8s.componentbase.linux.rtnetlink import BOOT, UNICAST, UNREACHABLE, Route, Rtnetlink
+from minik8s.util.linux import flowtable
+from minik8s.util.linux.rtnetlink import BOOT, UNICAST, UNREACHABLE, Route, Rtnetlink
 
 log = logging.getLogger(__name__)
 

@@ -4,7 +4,7 @@ The supervisor does not import the large cryptography library. It runs this shor
 
     python -m minik8s.cluster.operations.recovery.renewal $MK8S_HOME/NAME
 
-Components pick up renewed files with their next connection (:mod:`componentbase.auth.tlsfiles`). Some read a CA
+Components pick up renewed files with their next connection (:mod:`net.tls.tlsfiles`). Some read a CA
 only when they start, so after its renewal the supervisor replaces every process (:func:`mark_processes_outdated`).
 """
 
@@ -19,7 +19,7 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home, flock
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import clocksteps
-from minik8s.componentbase.host import programs, statefile
+from minik8s.util.host import programs, statefile
 
 AUTHORITIES = ("ca", "etcd/ca", "front-proxy-ca")
 #: Certificates are checked this many times per lifetime, and at least once a day.

@@ -16,7 +16,7 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import OWN_KUBECONFIG, Home, write
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import statefile, userfile
+from minik8s.util.host import statefile, userfile
 
 if TYPE_CHECKING:
     from minik8s.cluster.certs.certificates import Pki  # imports the large cryptography library
@@ -102,7 +102,7 @@ def update(path: Path, content: dict[str, Any], former_name: str = "") -> None:
     if not os.path.lexists(path):
         save(path, content)
         return
-    from minik8s.componentbase.auth import kubeconfigfile
+    from minik8s.kubeclient.config import kubeconfigfile
 
     with userfile.locked(path):
         try:
@@ -318,7 +318,7 @@ def _editing(*paths: Path) -> Iterator[None]:
 
 
 def _read(path: Path) -> dict[str, Any]:
-    from minik8s.componentbase.auth import kubeconfigfile
+    from minik8s.kubeclient.config import kubeconfigfile
 
     if not path.exists():
         return {"apiVersion": "v1", "kind": "Config", "preferences": {}}
@@ -329,6 +329,6 @@ def _read(path: Path) -> dict[str, Any]:
 
 
 def _write_yaml(path: Path, document: dict[str, Any]) -> None:
-    from minik8s.componentbase.formats import yamlwriter
+    from minik8s.util.formats import yamlwriter
 
     userfile.write(path, yamlwriter.dump(document, sort_keys=False).encode())

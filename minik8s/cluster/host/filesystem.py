@@ -18,12 +18,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from minik8s.cluster.host import _mountns
+from minik8s.cluster.host import mountns
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
-from minik8s.componentbase.host import system
-from minik8s.componentbase.linux import mountpoints, syscalls
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.util.host import system
+from minik8s.util.linux import mountpoints, syscalls
+from minik8s.util.linux.privileges import has_root
 
 _T = TypeVar("_T")
 
@@ -221,7 +221,7 @@ def _make_directory(path: Path, mode: int) -> None:
 
 def _pivot(root: Path) -> None:
     """Move this thread into a new mount namespace whose root is ``root``, with the machine's below it."""
-    _mountns.unshare()
+    mountns.unshare()
     os.umask(0o022)
     mount("", "/", flags=syscalls.MS_REC | syscalls.MS_PRIVATE)
     mount(str(root), str(root), flags=syscalls.MS_BIND)

@@ -16,31 +16,32 @@ from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import (
-    _cgroupchecks,
-    _criruntime,
-    _devices,
-    _imagestorage,
-    _limits,
-    _trials,
+    cgroupchecks,
+    criruntime,
+    devices,
     dockerhost,
+    imagestorage,
+    limits,
     remedies,
     scope,
+    trials,
 )
-from minik8s.cluster.host._findings import RESTART, UNKNOWN, has_flag
-from minik8s.cluster.host._findings import Finding as Finding
-from minik8s.cluster.host._findings import Host as Host
-from minik8s.cluster.host.networking import firewall, network
+from minik8s.cluster.host.findings import RESTART, UNKNOWN, has_flag
+from minik8s.cluster.host.findings import Finding as Finding
+from minik8s.cluster.host.findings import Host as Host
+from minik8s.cluster.host.firewall import openings
+from minik8s.cluster.host.networking import network
 from minik8s.cluster.host.remedies import Command
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import disk
 from minik8s.cluster.state import home as homes
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, Rootless
-from minik8s.componentbase import optional
-from minik8s.componentbase.host import diskspace, system
-from minik8s.componentbase.linux import inotify, nfttrial, xtables
-from minik8s.componentbase.linux.privileges import has_root, other_users, outer_user
-from minik8s.componentbase.net import resolvconf
+from minik8s.net import resolvconf
+from minik8s.util import optional
+from minik8s.util.host import diskspace, system
+from minik8s.util.linux import inotify, nfttrial, xtables
+from minik8s.util.linux.privileges import has_root, other_users, outer_user
 
 _USER_NAMESPACES = "user namespaces"
 LINGERING = "lingering"
@@ -98,7 +99,7 @@ def unshare_error() -> str:
 
 def _unusable_network() -> Finding | None:
     try:
-        _trials.create_network()
+        trials.create_network()
     except OSError as error:
         read_only = [path for path in ("/proc", "/proc/sys", "/proc/sys/net") if has_flag(path, os.ST_RDONLY)]
         remount = [Command(("mount", "-o", "remount,bind,rw", path)) for path in read_only[:1]]
@@ -184,7 +185,7 @@ def _subordinate_ids(host: Host) -> Finding | None:
     if rootless.is_inside():  # no ids can be mapped from here
         fix = f"mk8s doctor tries to map them; once it can: {network.restart_command(host.spec)}"
         return finding._replace(condition="this cluster started without subordinate ids", fix=fix)
-    if error := _trials.map_ids(*ranges):
+    if error := trials.map_ids(*ranges):
         return finding._replace(condition=f"your subordinate ids cannot be mapped ({error})", fix=_mapping_fix())
     return None
 
@@ -237,7 +238,7 @@ def _policy_namespace(host: Host) -> Finding | None:
 
 def _inotify(host: Host) -> Finding | None:
     try:
-        _trials.take_inotify()
+        trials.take_inotify()
     except OSError as error:
         limit = inotify.LIMITS.get(error.errno or 0)
         condition = f"you have reached {limit}" if limit else f"inotify does not work ({error.strerror})"
@@ -249,7 +250,7 @@ def _inotify(host: Host) -> Finding | None:
 
 
 def _processes(host: Host) -> Finding | None:
-    if not (host.is_thorough or _limits.has_low_ulimit()):
+    if not (host.is_thorough or limits.has_low_ulimit()):
         return None
     finding = process_shortage()
     return finding._replace(fatal=False) if finding and host.accept_less else finding
@@ -257,25 +258,25 @@ def _processes(host: Host) -> Finding | None:
 
 def process_shortage() -> Finding | None:
     """Try whether a cluster's processes and threads could start. If not, name the limit."""
-    if (room := _trials.start_threads(_USUAL_TASKS)) == _USUAL_TASKS:
+    if (room := trials.start_threads(_USUAL_TASKS)) == _USUAL_TASKS:
         return None
     condition = f"only {room} more processes or threads can start"
     finding = Finding(condition, "components and pods may fail to start", UNKNOWN, fatal=room < _MIN_TASKS)
-    if limit := _limits.on_processes(room):
+    if limit := limits.on_processes(room):
         cause, fix = limit
         return finding._replace(condition=f"{condition}, because {cause}", fix=fix, then=RESTART)
     return finding
 
 
 def _open_files(host: Host) -> Finding | None:
-    if not (limit := _limits.on_open_files()):
+    if not (limit := limits.on_open_files()):
         return None
     condition, fix = limit
     return Finding(condition, "components may run out of file descriptors", fix, then=RESTART)
 
 
 def _device_mounts(host: Host) -> Finding | None:
-    paths = _devices.stray_mounts(Path("/proc/self/mountinfo").read_text(errors="surrogateescape"))
+    paths = devices.stray_mounts(Path("/proc/self/mountinfo").read_text(errors="surrogateescape"))
     if not paths:
         return None
     condition = f"a mount covers {' and '.join(dict.fromkeys(paths))}"
@@ -303,7 +304,7 @@ def _home(host: Host) -> Finding | None:
     directory = next(filter(os.path.isdir, (path, *path.parents)))
     elsewhere = "set MK8S_HOME to a directory"
     try:
-        refusal = _trials.execute_in(directory)
+        refusal = trials.execute_in(directory)
     except OSError as error:
         if disk.is_no_space(error):
             return Finding(diskspace.no_space(directory), fatal=True)
@@ -324,7 +325,7 @@ def _home(host: Host) -> Finding | None:
 def _image_storage(host: Host) -> Finding | None:
     path = (host.home.path if host.home else homes.root()).absolute()
     is_rootless = isinstance(host.spec.network, Rootless)
-    if not (found := _imagestorage.obstacle(path, is_rootless=is_rootless, is_thorough=host.is_thorough)):
+    if not (found := imagestorage.obstacle(path, is_rootless=is_rootless, is_thorough=host.is_thorough)):
         return None
     condition = f"a trial image in {found.directory} failed ({found.reason})"
     fix = f"set {found.variable} to a directory on ext4, XFS or Btrfs; in a container, on a volume"
@@ -351,9 +352,9 @@ def _firewall(host: Host) -> Finding | None:
     """Check that the firewall allows loopback connections. ``up`` opens it for the cluster's bridge itself."""
     lost = "no component can reach another"
     try:
-        if firewall.connects("127.0.0.1"):
+        if openings.connects("127.0.0.1"):
             return None
-        finding = Finding("the firewall blocks connections to 127.0.0.1", lost, firewall.loopback_remedy(), fatal=True)
+        finding = Finding("the firewall blocks connections to 127.0.0.1", lost, openings.loopback_remedy(), fatal=True)
     except OSError as error:
         finding = Finding(f"cannot listen on 127.0.0.1 ({error.strerror})", lost, UNKNOWN, fatal=True)
     if system.LINUX and not network.all_links()["lo"]["flags"]:
@@ -371,7 +372,7 @@ def _has_proxy(host: Host) -> bool:
 
 
 def _proxy(host: Host) -> Finding | None:
-    from minik8s.componentbase.net import httpproxy  # up does not need this import
+    from minik8s.net import httpproxy  # up does not need this import
 
     lost = "images cannot be pulled through it"
     try:
@@ -381,7 +382,7 @@ def _proxy(host: Host) -> Finding | None:
     if proxy is None:  # NO_PROXY covers all hosts
         return None
     try:
-        _trials.connect_to_proxy(proxy.url)
+        trials.connect_to_proxy(proxy.url)
     except (OSError, UnicodeError) as error:
         return Finding(f"cannot connect to {proxy} ({error})", lost, f"start it, or correct {proxy.variable}")
     return None
@@ -408,7 +409,7 @@ def _failing_nameservers(servers: list[str]) -> Finding | None:
     failures = []
     lost = "registries and other names outside the cluster may not resolve"
     for server in servers:
-        if not (failure := _trials.query(server)):
+        if not (failure := trials.query(server)):
             lost = f"lookups may be slow, although {server} answers"
             break
         failures.append(f"{server} {failure}")
@@ -459,7 +460,7 @@ def _containerd(host: Host) -> Finding | None:
 
 def _runtime_of_the_machine(endpoint: str) -> Finding | None:
     try:
-        runtime = _criruntime.describe(endpoint)
+        runtime = criruntime.describe(endpoint)
     except ClusterError as error:
         return Finding(str(error), fix="start the runtime, or correct --container-runtime-endpoint", fatal=True)
     if runtime.network_error:
@@ -497,11 +498,11 @@ CHECKS = (
     Check("node network", lambda host: host.has_nodes, _node_network),
     Check("iptables", lambda host: host.has_nodes and isinstance(host.spec.network, Bridged), _packet_filter),
     Check("subordinate ids", lambda host: host.native and isinstance(host.spec.network, Rootless), _subordinate_ids),
-    Check("cgroup controllers", lambda host: host.has_nodes and has_root(), _cgroupchecks.controllers),
+    Check("cgroup controllers", lambda host: host.has_nodes and has_root(), cgroupchecks.controllers),
     Check(
         "systemd delegation",
         lambda host: host.has_nodes and host.spec.runtime != "docker" and not has_root(),
-        _cgroupchecks.delegation,
+        cgroupchecks.delegation,
     ),
     Check(LINGERING, _needs_lingering, _lingering),
     Check(

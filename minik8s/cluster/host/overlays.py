@@ -5,8 +5,8 @@ import tempfile
 from pathlib import Path
 
 from minik8s.cluster.host import filesystem
-from minik8s.componentbase.linux import syscalls
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.util.linux import syscalls
+from minik8s.util.linux.privileges import has_root
 
 
 def obstacle(directory: Path) -> str:

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
-from minik8s.componentbase import optional
-from minik8s.componentbase.linux.privileges import outer_user
+from minik8s.util import optional
+from minik8s.util.linux.privileges import outer_user
 
 _CNI = "containernetworking-plugins"
 _USER_BUS = "dbus-user-session"

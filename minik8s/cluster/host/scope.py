@@ -17,8 +17,8 @@ from pathlib import Path
 from minik8s.cluster.host import remedies
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase import wait
-from minik8s.componentbase.linux.privileges import outer_user
+from minik8s.util import wait
+from minik8s.util.linux.privileges import outer_user
 
 #: Exists where systemd is the init system (sd_booted(3)).
 BOOTED = Path("/run/systemd/system")

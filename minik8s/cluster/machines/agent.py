@@ -16,25 +16,26 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
-from minik8s.apimachinery import podnetworks
+from minik8s.api import podnetworks
 from minik8s.apimachinery.addresses import ipv4_network
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.machines import _following, controlplanes, joinedhost, routing, storepeers
+from minik8s.cluster.machines import controlplanes, following, joinedhost, routing, storepeers
 from minik8s.cluster.machines.hostnetwork import HostNetwork
 from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.plan import api_sans
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase import clocksteps, liveness, wait
-from minik8s.componentbase.auth.kubeconfigfile import ConfigError
-from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase import clocksteps, liveness
 from minik8s.componentbase.flags import flag
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import Logging, Serving
 from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import ApiError, Client, Config, Controller, Informer, InformerFactory, TransportError
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.kubeclient.informer import without_managed_fields
+from minik8s.util import wait
+from minik8s.util.backoff import Backoff
 
 log = logging.getLogger("keeper")
 
@@ -85,7 +86,7 @@ async def _follow_nodes(home: Home, spec: Spec, client: Client, health: HealthSe
         informers = InformerFactory(reader, transform=without_managed_fields)
         nodes = informers.informer("v1", "nodes")
         health.add_check("informer-sync", informers.unsynced, ready_only=True)
-        tasks = [HostNetwork(home, client, nodes).run(), _following.run(home, client, nodes)]
+        tasks = [HostNetwork(home, client, nodes).run(), following.run(home, client, nodes)]
         if machine.is_control_plane(spec):
             tasks.append(JoinController(home, client, informers, nodes).run())
         await first_failure(informers.run(), *tasks)

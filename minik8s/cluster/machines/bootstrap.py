@@ -10,7 +10,7 @@ from ipaddress import IPv4Network
 from typing import Any
 from urllib.parse import urlsplit
 
-from minik8s.apimachinery import podnetworks
+from minik8s.api import podnetworks
 from minik8s.apimachinery.addresses import ipv4, ipv4_network
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
@@ -31,8 +31,8 @@ from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, SLOTS, JoinedSettings, Spec, others
 from minik8s.cluster.state.variants import MachineNetwork
-from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
+from minik8s.util import wait
 
 _TIMEOUT = 30.0
 

@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import general_name, name_of
 from minik8s.cluster.planning.parts import Request
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import statefile
+from minik8s.util import wait
+from minik8s.util.host import statefile
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client

@@ -19,7 +19,7 @@ import orjson
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from minik8s.apimachinery import bootstraptokens as tokens
+from minik8s.api import bootstraptokens as tokens
 from minik8s.cluster import ClusterError
 
 _PATH = f"/api/v1/namespaces/{tokens.INFO_NAMESPACE}/configmaps/{tokens.INFO}"
@@ -62,8 +62,8 @@ def find(server: str, token: str, pins: Iterable[str]) -> bytes:
 
 def _pinned_context(server: str, pinned: set[str]) -> ssl.SSLContext | None:
     """Return a context that trusts only the pinned CAs among the server's certificates, or None if it sends none."""
-    from minik8s.componentbase.auth import servercerts
-    from minik8s.componentbase.x509 import paths
+    from minik8s.net.tls import servercerts
+    from minik8s.net.x509 import paths
 
     url = urlsplit(server)
     try:

@@ -15,7 +15,7 @@ import time
 from ipaddress import IPv4Network
 from urllib.parse import urlsplit
 
-from minik8s.apimachinery import podnetworks
+from minik8s.api import podnetworks
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import gateway, network
 from minik8s.cluster.machines import controlplanes, publishing, routing, wireguard
@@ -26,13 +26,13 @@ from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Creator, Joined
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import statefile
-from minik8s.componentbase.linux import netns, rulewatch
 from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import ApiError, Client, Informer, InformerFactory, TransportError
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubeclient.leaderelection import LeaderElector, LostLeadership
+from minik8s.util import wait
+from minik8s.util.host import statefile
+from minik8s.util.linux import netns, rulewatch
 
 log = logging.getLogger("keeper")
 

@@ -16,9 +16,9 @@ from minik8s.cluster.planning.joined import is_control_plane, local_view, plan
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import programs, statefile
 from minik8s.kubeclient import Client, Config
+from minik8s.util import wait
+from minik8s.util.host import programs, statefile
 
 NETWORK_CONFIG_MAP = "minik8s-network"
 
@@ -131,7 +131,7 @@ def repair_credentials(spec: Spec, home: Home) -> None:
 
 
 def _is_readable(kubeconfig: Path) -> bool:
-    from minik8s.componentbase.auth import kubeconfigfile
+    from minik8s.kubeclient.config import kubeconfigfile
 
     try:
         return bool(kubeconfigfile.read(str(kubeconfig)).get("users"))

@@ -7,7 +7,7 @@
 The first host's nodes send foreign traffic to that host, which forwards it. Hosts exchange packets directly: plain on
 one link, in VXLAN across routers (:mod:`.tunnels`), and encrypted for hosts with a key (:mod:`.wireguard`).
 Addresses and CIDRs come from Node objects and are untrusted: each is parsed, and CIDRs are checked by
-:mod:`apimachinery.podnetworks`.
+:mod:`api.podnetworks`.
 """
 
 import contextlib
@@ -18,16 +18,18 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any, NamedTuple
 
-from minik8s.apimachinery import hollow, meta, podnetworks
+from minik8s.api import hollow, podnetworks
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import ipv4, ipv4_network
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import edge, gateway, network, packetfilter
-from minik8s.cluster.machines import _nftables, iproute, tunnels, wireguard
+from minik8s.cluster.host.firewall import packetfilter
+from minik8s.cluster.host.networking import edge, gateway, network
+from minik8s.cluster.machines import iproute, nftables, tunnels, wireguard
 from minik8s.cluster.machines.topology import Topology, annotation, meshed
 from minik8s.cluster.planning.addons import GATEWAY
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
-from minik8s.componentbase.linux import rulewatch, xtables
+from minik8s.util.linux import rulewatch, xtables
 
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
 _PROTOCOL = "97"
@@ -255,21 +257,21 @@ def _write_with_iptables(spec: Spec, ways: RoutingState, routed_hosts: list[str]
 
 
 def _write_with_nft(spec: Spec, ways: RoutingState, routed_hosts: list[str]) -> None:
-    hooks = defaultdict[_nftables.Hook, list[str]](list)
+    hooks = defaultdict[nftables.Hook, list[str]](list)
     if routed_hosts:
-        hooks[_nftables.Hook("filter", "INPUT")] += [_TO_TUNNEL + rule for rule in tunnels.input_rules(routed_hosts)]
+        hooks[nftables.Hook("filter", "INPUT")] += [_TO_TUNNEL + rule for rule in tunnels.input_rules(routed_hosts)]
     if isinstance(spec.role, Joined):
-        hooks[_nftables.Hook("filter", "OUTPUT")] += [f"-d {spec.service_cidr} {rule}" for rule in _rejections(spec)]
+        hooks[nftables.Hook("filter", "OUTPUT")] += [f"-d {spec.service_cidr} {rule}" for rule in _rejections(spec)]
     for chain, rules in ways.chains.items():
         for hook in chain.hooks:
-            hooks[_nftables.Hook(chain.table, hook)] += rules
-    _nftables.write(spec, ways.rules, hooks, spec.link(GATEWAY) if GATEWAY_INPUT in ways.chains else "")
+            hooks[nftables.Hook(chain.table, hook)] += rules
+    nftables.write(spec, ways.rules, hooks, spec.link(GATEWAY) if GATEWAY_INPUT in ways.chains else "")
 
 
 def has_rules(spec: Spec) -> bool:
     """Return whether the rules of :func:`apply` are still there. A firewall's reload may have removed them."""
     if spec.nftables:
-        return _nftables.has_rules(spec)
+        return nftables.has_rules(spec)
     forward_chain, _ = chains_of(spec)
     return rulewatch.has_jump("filter", "FORWARD", forward_chain) and not _is_behind_cluster_chain(spec)
 
@@ -366,7 +368,7 @@ def remove(spec: Spec, *, joined: bool) -> None:
     tunnels.ensure(spec, tunnels.VxlanEndpoint("", ""), [])
     wireguard.remove(spec)
     if spec.nftables:
-        _nftables.remove(spec, joined=joined)
+        nftables.remove(spec, joined=joined)
     elif spec.iptables:
         _delete_chains(("filter", chain) for chain in (*chains_of(spec), _output_chain(spec)))
         _sync_optional_chains(spec, {})

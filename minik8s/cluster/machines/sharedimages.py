@@ -2,7 +2,7 @@
 
 A ConfigMap lists the archives, and every control plane keeps a copy of each. ``mk8s image`` sends a new archive to the
 Ready nodes, and the control planes' host agents send it to the others. Both go through the API server's proxy to the
-kubelets (:mod:`kubelet.server._images`). No two archives have an image name in common, so their order does not matter.
+kubelets (:mod:`kubelet.server.images`). No two archives have an image name in common, so their order does not matter.
 An archive goes when its image is replaced or removed, or when no workload has named it for a week.
 """
 
@@ -18,15 +18,16 @@ from urllib.parse import urlencode, urlsplit
 
 import orjson
 
-from minik8s._images import layout
-from minik8s.apimachinery import hollow, meta
+from minik8s.api import hollow
+from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import controlplanes
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.net import httpstream
-from minik8s.componentbase.world import current_world
+from minik8s.images import layout
 from minik8s.kubeclient import ApiError, Client, Informer, TransportError
+from minik8s.net import httpstream
+from minik8s.util.world import current_world
 
 log = logging.getLogger("keeper")
 

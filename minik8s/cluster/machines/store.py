@@ -12,8 +12,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.overrides import member_peer_url
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.util import wait
 
 _TIMEOUT = 60.0
 #: A store refuses a new member until the others have been connected for some seconds.

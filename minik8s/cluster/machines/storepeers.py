@@ -21,9 +21,9 @@ from minik8s.cluster.planning import machine
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.auth.kubeconfigfile import ConfigError
-from minik8s.componentbase.host import statefile
 from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
+from minik8s.util.host import statefile
 
 log = logging.getLogger("keeper")
 

@@ -14,7 +14,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.apimachinery import bootstraptokens as tokens
+from minik8s.api import bootstraptokens as tokens
 from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import controlplanes, joinedhost, routing, sharedsettings, uploadcerts, wireguard
@@ -24,8 +24,8 @@ from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Creator, ExternalStore, HostBridge, Kubeadm
-from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config
+from minik8s.util import wait
 
 GROUP = "system:bootstrappers:kubeadm:default-node-token"
 #: The ConfigMap with the cluster's network configuration, and the digest of its settings.

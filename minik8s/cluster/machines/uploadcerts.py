@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import statefile
+from minik8s.util.host import statefile
 
 NAME = "kubeadm-certs"
 _FILES = (

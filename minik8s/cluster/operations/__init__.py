@@ -4,7 +4,7 @@ One that changes the cluster chooses a list of phases from the spec, and hands i
 only those that follow it here:
 
 - :mod:`.recovery`, :mod:`.lifecycle` and :mod:`.nodes` are the operations.
-- :mod:`._phases` has the phases that they share, and :mod:`.health` and :mod:`.probe` say whether a cluster works.
+- :mod:`.phases` has the phases that they share, and :mod:`.health` and :mod:`.probe` say whether a cluster works.
 - :mod:`.store` reads and mends its data.
-- :mod:`._workflow` has the runner and the journal.
+- :mod:`.workflow` has the runner and the journal.
 """

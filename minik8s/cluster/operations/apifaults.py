@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.formats.printable import printable
 from minik8s.kubeclient import Client, Config
+from minik8s.util.formats.printable import printable
 
 #: How many of the latest faults a report lists.
 _SHOWN = 60

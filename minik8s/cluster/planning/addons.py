@@ -5,7 +5,7 @@ from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import HostBridge, Joined, Rootless
-from minik8s.componentbase.net.hostaddress import LOOPBACK_POOL_OCTETS
+from minik8s.net.hostaddress import LOOPBACK_POOL_OCTETS
 
 #: The network namespace of the ingress controller and the cloud provider.
 GATEWAY = "gateway-0"

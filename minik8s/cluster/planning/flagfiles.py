@@ -15,7 +15,7 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import statefile
+from minik8s.util.host import statefile
 
 FOLDER = "flag-files"
 AUDIT_LOG = "--audit-log-path"
@@ -126,7 +126,7 @@ def _add(bundle: Bundle, path: Path, fields: _Fields) -> str:
 
 
 def _parsed(content: bytes) -> Any:
-    from minik8s.componentbase.formats import reader  # few clusters have such a file
+    from minik8s.util.formats import reader  # few clusters have such a file
 
     try:
         return reader.load(content, "")

@@ -4,7 +4,7 @@ import math
 from collections.abc import Mapping
 from dataclasses import replace
 
-from minik8s.apimachinery.hollow import MAX_NODES
+from minik8s.api.hollow import MAX_NODES
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.parts import REST, Identity, Plan, Process, Request
 from minik8s.cluster.state.home import Home

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from minik8s.cluster.planning import flagfiles
-from minik8s.cluster.planning._configured import configured_plan
+from minik8s.cluster.planning.configured import configured_plan
 from minik8s.cluster.planning.parts import Plan, Process, Request
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.config import PortMapping
@@ -77,7 +77,7 @@ def plan(spec: Spec, home: Home) -> Plan:
         flags = [kubelet.namespace]
         if isinstance(spec.network, Rootless):  # it cannot return to the machine's network, and must keep it
             flags += [flag for flag in kubelet.flags if flag.startswith("--machine-registries=")]
-        result.processes.append(replace(kubelet, module="minik8s.cluster.providers._kubeadm.kubelet", flags=(*flags,)))
+        result.processes.append(replace(kubelet, module="minik8s.cluster.providers.kubeadm.kubelet", flags=(*flags,)))
         if isinstance(spec.network, Rootless):  # without subordinate ids, a pod may not change the node's rules
             proxy = processes[f"proxy-{node}"]
             result.processes.append(replace(proxy, flags=(*proxy.flags, "--cluster-dns=")))

@@ -3,7 +3,7 @@
 Each process could also be started by hand with its ``Process.command``.
 """
 
-from minik8s.apimachinery.pidlimit import DEFAULT_MAX_PIDS
+from minik8s.api.pidlimit import DEFAULT_MAX_PIDS
 from minik8s.cluster.planning.parts import API, REST, STORE, Identity, Plan, Process, Request
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, LOAD_BALANCER, Spec

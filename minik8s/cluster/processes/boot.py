@@ -14,8 +14,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import scope
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import programs, statefile
-from minik8s.componentbase.linux.privileges import outer_user
+from minik8s.util.host import programs, statefile
+from minik8s.util.linux.privileges import outer_user
 
 #: Exists where systemd is the init system (sd_booted(3)).
 BOOTED = Path("/run/systemd/system")

@@ -16,7 +16,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import scope
 from minik8s.cluster.state import failure, pidfile
 from minik8s.cluster.state.home import Home, short_path
-from minik8s.componentbase import wait
+from minik8s.util import wait
 
 #: Seconds to wait for a supervisor that is alive but silent. It can be generous: one that dies is noticed at once.
 TIMEOUT = 600.0
@@ -49,7 +49,7 @@ def ask_once(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -
             return reply
     except OSError as error:
         if not isinstance(error, ConnectionResetError | BrokenPipeError):
-            from minik8s.componentbase.net import socketerror  # it imports ssl, which is slow
+            from minik8s.net import socketerror  # it imports ssl, which is slow
 
             reason = socketerror.reason(error)
             raise ClusterError(f"the supervisor of cluster {home.name} does not answer: {reason}") from None

@@ -1,4 +1,4 @@
-"""Validates flags before a component gets them, by running it with them and ``--help``, or its ``_validate``."""
+"""Validates flags before a component gets them, by running it with them and ``--help``, or its ``validate``."""
 
 import re
 import subprocess
@@ -10,8 +10,8 @@ from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import control
 from minik8s.cluster.unsupported import Unapplied, note_effect
-from minik8s.componentbase.host import programs
 from minik8s.componentbase.upstream import Setting, Unsupported, unimplemented_flags
+from minik8s.util.host import programs
 
 _NAME = re.compile(r"^  (?:-\w+(?: \S+)?, )?--([a-z][a-z0-9-]*)", re.MULTILINE)
 #: What a component prints for one of upstream's flags that it knows but does not implement.
@@ -48,7 +48,7 @@ def check(flag_sets: FlagSets, droppable: set[str], notes: list[str]) -> None:
 
 def validate(process: Process) -> None:
     """Raise ClusterError if one of our components could not start with its planned flags and the files they name."""
-    command = [sys.executable, "-P", "-m", f"{process.module}._validate", *process.flags]
+    command = [sys.executable, "-P", "-m", f"{process.module}.validate", *process.flags]
     result = programs.run(command, env=control.environment(), timeout=None)
     if result.code:
         reason = result.last_error.rpartition(": error: ")[2]

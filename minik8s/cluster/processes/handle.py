@@ -4,9 +4,9 @@ import contextlib
 import os
 import select
 
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import system
-from minik8s.componentbase.linux import syscalls
+from minik8s.util import wait
+from minik8s.util.host import system
+from minik8s.util.linux import syscalls
 
 _POLL_SECONDS = 0.005
 

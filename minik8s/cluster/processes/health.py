@@ -7,9 +7,9 @@ from urllib.parse import urlsplit
 
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import system
-from minik8s.kubeclient.http import HttpClient
-from minik8s.kubeclient.wire import ConnectError, ReadTimeout, TransportError
+from minik8s.kubeclient.transport.http import HttpClient
+from minik8s.kubeclient.transport.wire import ConnectError, ReadTimeout, TransportError
+from minik8s.util.host import system
 
 _TIMEOUT = 3.0
 

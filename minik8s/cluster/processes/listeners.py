@@ -2,7 +2,7 @@
 
 A socket is either bound in another network namespace or inherited from the process being replaced. An inherited
 socket never closes, so clients that connect during the handover wait instead of being refused. The relay inherits only
-its mailbox, through which its predecessor sends connections too (``proxy/published/_handover.py``).
+its mailbox, through which its predecessor sends connections too (``proxy/published/handover.py``).
 """
 
 import fcntl
@@ -11,9 +11,9 @@ import socket
 import sys
 from collections.abc import Callable
 
-from minik8s.componentbase.host import system
-from minik8s.componentbase.linux import syscalls
-from minik8s.componentbase.net.connection import listen
+from minik8s.componentbase.serving.connection import listen
+from minik8s.util.host import system
+from minik8s.util.linux import syscalls
 
 #: Descriptors from this number up do not collide with the passed sockets.
 ABOVE = 100

@@ -8,7 +8,7 @@ from typing import Any
 from minik8s.cluster.planning.parts import STORE, Process
 from minik8s.cluster.processes.handle import Handle
 from minik8s.cluster.processes.terminal import Terminal
-from minik8s.componentbase.backoff import Backoff
+from minik8s.util.backoff import Backoff
 
 BACKOFF = 0.1
 BACKOFF_MAX = 10.0

@@ -25,11 +25,11 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
 from minik8s.cluster.state.variants import Origin
-from minik8s.componentbase.auth.tlsfiles import TlsFiles
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.net.httprequest import encode_head
-from minik8s.kubeclient.blocking import BlockingClient, SocketResponse
-from minik8s.kubeclient.wire import TransportError
+from minik8s.kubeclient.transport.blocking import BlockingClient, SocketResponse
+from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.net.httprequest import encode_head
+from minik8s.net.tls.tlsfiles import TlsFiles
+from minik8s.util.backoff import Backoff
 
 #: Seconds before the first watches, to keep out of start-up's way, and before reopening a watch that ended or failed.
 _INITIAL_DELAY = 2.0

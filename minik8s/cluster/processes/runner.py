@@ -19,7 +19,7 @@ from minik8s.cluster.processes.ondemand import as_sole_candidate
 from minik8s.cluster.processes.terminal import Terminal
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import system
+from minik8s.util.host import system
 
 #: Seconds between SIGTERM and SIGKILL on a terminal, where a process at a breakpoint does not handle SIGTERM.
 _TERMINAL_GRACE = 1.0

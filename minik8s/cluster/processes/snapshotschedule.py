@@ -1,4 +1,4 @@
-"""Decides when a supervisor has :mod:`operations._scheduledsnapshot` save the store, and describes that schedule.
+"""Decides when a supervisor has :mod:`operations.scheduledsnapshot` save the store, and describes that schedule.
 
 Snapshots are ordered by the number in their names, so a wrong clock never gets the newest one deleted.
 """
@@ -95,7 +95,7 @@ class Task:
                 sys.executable,
                 "-P",
                 "-m",
-                "minik8s.cluster.operations._scheduledsnapshot",
+                "minik8s.cluster.operations.scheduledsnapshot",
                 str(self._home.path),
             ]
             with _error_file(self._home).open("wb") as errors:

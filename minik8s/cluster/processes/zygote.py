@@ -32,8 +32,8 @@ from minik8s.cluster.processes.terminal import Terminal
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import clock, debugging, lazyimport
-from minik8s.componentbase.host import programs, system
-from minik8s.componentbase.linux import netns
+from minik8s.util.host import programs, system
+from minik8s.util.linux import netns
 
 #: The node of a joined machine. Host names may repeat, and two candidates of one identity would both lead.
 NODE_VARIABLE = "MK8S_JOINED_NODE"
@@ -55,8 +55,8 @@ _COMMON_MODULES = (
     "encodings.idna",
     "uvicorn",
     "uvicorn.protocols.http.httptools_impl",
-    "minik8s.componentbase.net.connection",
-    "minik8s.componentbase.http2.connection",
+    "minik8s.componentbase.serving.connection",
+    "minik8s.net.http2.connection",
     "minik8s.componentbase.flags",
     "minik8s.componentbase.logs",
     "minik8s.componentbase.process",
@@ -65,27 +65,27 @@ _COMMON_MODULES = (
 #: Modules that both the API server and its clients import.
 _API_MODULES = (
     "uvicorn.lifespan.off",
-    "minik8s.componentbase.x509._reading",  # cryptography: the API server and each kubelet verify client certificates
+    "minik8s.net.x509.reading",  # cryptography: the API server and each kubelet verify client certificates
     "minik8s.apimachinery.resources",
     "minik8s.apimachinery.errors",
     "minik8s.apimachinery.names",
     "minik8s.apimachinery.quantity",
     "minik8s.apimachinery.selectors",
-    "minik8s.apimachinery.podresources",
-    "minik8s.apimachinery.resourceclaims",
-    "minik8s.apimachinery.resourcequota",
+    "minik8s.api.podresources",
+    "minik8s.api.resourceclaims",
+    "minik8s.api.resourcequota",
 )
 #: Modules that at least two of the remaining components import.
 _CLIENT_MODULES = (
     "minik8s.componentbase.health",
     "prometheus_client",
-    "minik8s.kubeclient.http2",
+    "minik8s.kubeclient.transport.http2",
     "minik8s.kubeclient.informer",
     "minik8s.kubeclient.controller",
     "minik8s.kubeclient.events",
     "minik8s.kubeclient.failureevents",
-    "minik8s.apimachinery.tolerations",
-    "minik8s.apimachinery.volumes",
+    "minik8s.api.tolerations",
+    "minik8s.api.volumes",
 )
 #: Tier -> modules to import before forking a process of that tier.
 SHARED: dict[int, tuple[str, ...]] = {

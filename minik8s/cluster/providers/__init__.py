@@ -1,12 +1,12 @@
 """The three ways to run a plan, behind the interfaces of :mod:`.interface`. Upstream: kind's ``providers``.
 
-- :mod:`._supervisor`: every component is a process of the supervisor
-- :mod:`._kubeadm`: the supervisor runs the kubelets, and they run the rest in pods
+- :mod:`.supervisor`: every component is a process of the supervisor
+- :mod:`.kubeadm`: the supervisor runs the kubelets, and they run the rest in pods
 - :mod:`.compose`: every component is a service of ``docker-compose.yml``
 
 Each has a ``provider`` and a ``provision`` module. The modules beside them are shared.
 :func:`.registry.provider_of` chooses by the spec's layout, and :mod:`.placement` for a cluster that has none yet.
 :mod:`.orchestration` has the interfaces that only Compose implements.
 
-Running clusters start ``_kubeadm``'s programs and :mod:`._probe` by name, so those names must stay.
+Running clusters start ``kubeadm``'s programs and :mod:`.probe` by name, so those names must stay.
 """

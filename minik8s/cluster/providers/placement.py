@@ -19,8 +19,8 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Compose
-from minik8s.componentbase.host import system
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.util.host import system
+from minik8s.util.linux.privileges import has_root
 
 if TYPE_CHECKING:
     from minik8s.cluster.providers.orchestration import Orchestrator, Restore, Volumes

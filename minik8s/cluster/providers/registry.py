@@ -1,8 +1,8 @@
 """Selects a cluster's provider, and imports no other."""
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.providers._supervisor.provider import SupervisedProvider
 from minik8s.cluster.providers.interface import Member, Provider, Startup
+from minik8s.cluster.providers.supervisor.provider import SupervisedProvider
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -58,11 +58,11 @@ def provider_for(home: Home, spec: Spec) -> Provider:
 
             return ComposeProvider(home, spec)
         case Kubeadm():
-            from minik8s.cluster.providers._kubeadm.provider import KubeadmProvider
+            from minik8s.cluster.providers.kubeadm.provider import KubeadmProvider
 
             return KubeadmProvider(home, spec)
         case _ if spec.config.addon_pods:
-            from minik8s.cluster.providers._kubeadm.addonprovider import AddonPodsProvider
+            from minik8s.cluster.providers.kubeadm.addonprovider import AddonPodsProvider
 
             return AddonPodsProvider(home, spec)
     return SupervisedProvider(home, spec)

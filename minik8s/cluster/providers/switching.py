@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 import orjson
 
-from minik8s.apimachinery import podnetworks
+from minik8s.api import podnetworks
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning import addonpods
@@ -18,10 +18,10 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import programs
-from minik8s.componentbase.linux import nfttrial
-from minik8s.componentbase.linux.nftables import Nftables
 from minik8s.kubeclient import ApiError, ResourceClient
+from minik8s.util.host import programs
+from minik8s.util.linux import nfttrial
+from minik8s.util.linux.nftables import Nftables
 
 if TYPE_CHECKING:
     from minik8s.apimachinery.meta import Object

@@ -21,7 +21,7 @@ from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.inventory import Inventory, remove_secret_volumes
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, HostBridge, Joined, Origin
-from minik8s.componentbase import wait
+from minik8s.util import wait
 
 #: Seconds for the supervisor to stop all components, for a process to react to SIGTERM, and for a fork to get going.
 _STOP_TIMEOUT = 60.0
@@ -38,7 +38,7 @@ def shut_down(
     was_interrupted = False
     with contextlib.ExitStack() as stack:
         if grace_period is not None:
-            from minik8s.cluster.providers._podshutdown import pods_stopped
+            from minik8s.cluster.providers.podshutdown import pods_stopped
 
             shown = progress if grace_period else Progress(quiet=True)
             for nodes in order:

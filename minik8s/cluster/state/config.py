@@ -12,7 +12,7 @@ The settings that decide what kind of cluster it is are written here, and read t
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, NamedTuple, Self, TypeVar, overload
 
-from minik8s import _proxymodes
+from minik8s.api import proxymodes
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.settings import JoinedSettings, Settings
 
@@ -74,7 +74,7 @@ class ClusterConfig(View):
     file_versions = Setting[Mapping[str, str]]("file-versions", dict)
     upstream = Setting[Mapping[str, str]]("upstream", dict)
     fault_injection = Setting("fault-injection", bool)
-    proxy_mode = Setting("proxy", lambda: _proxymodes.IPTABLES.name)
+    proxy_mode = Setting("proxy", lambda: proxymodes.IPTABLES.name)
     validity = Setting[float]("validity", lambda: 365 * 86_400)
     snapshots = Setting[Mapping[str, float]]("snapshots", dict)
 
@@ -120,15 +120,15 @@ class ClusterConfig(View):
         self._published = [list(mapping) for mapping in mappings]
 
     @property
-    def chosen_proxy_mode(self) -> _proxymodes.Mode:
+    def chosen_proxy_mode(self) -> proxymodes.Mode:
         """The mode that :attr:`proxy_mode` names. Raises ClusterError for one that only a newer version has."""
-        if self.proxy_mode not in _proxymodes.KERNEL_MODES:
-            known = ", ".join(_proxymodes.KERNEL_MODES)
+        if self.proxy_mode not in proxymodes.KERNEL_MODES:
+            known = ", ".join(proxymodes.KERNEL_MODES)
             raise ClusterError(
                 f"the cluster's proxy mode is {self.proxy_mode}, and this version of minik8s has only {known}: "
                 "install the version that chose it, or set networking.kubeProxyMode in a cluster file"
             )
-        return _proxymodes.KERNEL_MODES[self.proxy_mode]
+        return proxymodes.KERNEL_MODES[self.proxy_mode]
 
     @property
     def gives_flags(self) -> bool:

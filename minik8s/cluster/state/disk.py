@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 
 from minik8s.cluster.state.home import Home, root
-from minik8s.componentbase.host import diskspace, statefile
+from minik8s.util.host import diskspace, statefile
 
 
 def problem(home: Home | None = None) -> str:

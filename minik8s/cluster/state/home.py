@@ -27,9 +27,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.state import _clone
-from minik8s.componentbase.host import roots, statefile, system
-from minik8s.componentbase.linux.privileges import has_root, outer_user
+from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE, clone
+from minik8s.util.host import roots, statefile, system
+from minik8s.util.linux.privileges import has_root, outer_user
 
 #: How much of a port reservation file is read; enough for about a thousand clusters.
 _MAX_FILE_BYTES = 1 << 16
@@ -71,7 +71,7 @@ class Home:
         #: Where ``backup restore`` unpacks the cluster that is to take this one's place.
         self.restoring = self.path.parent / f".restoring-{name}"
         self.clock = self.run / "clock"
-        self._may_be_a_clone = may_be_a_clone and name == _clone.COMPOSE
+        self._may_be_a_clone = may_be_a_clone and name == COMPOSE
 
     @classmethod
     def at(cls, path: str | Path) -> "Home":
@@ -146,7 +146,7 @@ class Home:
     def clone(self) -> str:
         """The clone whose cluster this is; empty for any other. A cluster in the directory has precedence."""
         may_be_a_clone = self._may_be_a_clone and not self.exists() and not self.is_marked()
-        return _clone.clone() if may_be_a_clone else ""
+        return clone() if may_be_a_clone else ""
 
     def has_cluster(self) -> bool:
         """Return whether the name leads to a cluster, or to what is left of one."""
@@ -171,12 +171,12 @@ class Home:
         return {file.stem.removeprefix(prefix): file for file in sorted(folder.glob(f"{prefix}*.json"))}
 
     def _journal_place(self) -> tuple[Path, str]:
-        if not (clone := self.clone):
+        if not self.clone:
             return self.run, "operation-"
         import hashlib  # slow, and every command imports this module
 
-        folder = _SHARED_IN_ADMIN if _clone.CLONE_VARIABLE in os.environ else self.path.parent
-        return folder, f".operation-{hashlib.sha256(os.fsencode(clone)).hexdigest()[:8]}-"
+        folder = _SHARED_IN_ADMIN if CLONE_VARIABLE in os.environ else self.path.parent
+        return folder, f".operation-{hashlib.sha256(os.fsencode(self.clone)).hexdigest()[:8]}-"
 
     def create(self) -> None:
         """Create the cluster's directories with mode 0700, since they hold keys."""

@@ -20,12 +20,12 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from minik8s._images import layout
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import INVENTORY, MARKS, Home
-from minik8s.componentbase.host import statefile, system, trees
-from minik8s.componentbase.linux import syscalls
+from minik8s.images import layout
+from minik8s.util.host import statefile, system, trees
+from minik8s.util.linux import syscalls
 
 #: The name of a state file, within that of its spare, damaged or half-written copy.
 _COPY = re.compile(r"\.(.+)\.\d+|(.+)\.(?:spare|damaged|lock)")

@@ -10,7 +10,7 @@ Every command imports this module, so it imports little.
 
 import os
 
-from minik8s.componentbase.host import roots
+from minik8s.util.host import roots
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import Home, write
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import system
+from minik8s.util import wait
+from minik8s.util.host import system
 
 #: Clock ticks in a second.
 TICKS = system.TICKS

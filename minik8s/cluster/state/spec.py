@@ -11,7 +11,7 @@ from typing import Any, Self
 
 import orjson
 
-from minik8s import _proxymodes
+from minik8s.api import proxymodes
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import origin, variants
 from minik8s.cluster.state.config import ClusterConfig
@@ -21,8 +21,8 @@ from minik8s.cluster.state.settings import Settings as Settings
 from minik8s.cluster.state.settings import WireGuardSettings as WireGuardSettings
 from minik8s.cluster.state.variants import API_BALANCER as API_BALANCER
 from minik8s.cluster.state.variants import API_BALANCER_PORT as API_BALANCER_PORT
-from minik8s.componentbase.host import statefile, system
-from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
+from minik8s.net.hostaddress import ROOTLESS_HOST_ADDRESS
+from minik8s.util.host import statefile, system
 
 #: The default Service ranges. A cluster's own are :attr:`Spec.service_cidr` and :attr:`Spec.service_cidr6`.
 SERVICE_CIDR = "10.96.0.0/16"
@@ -192,12 +192,12 @@ class Spec(Configured):
         return self.iptables or self.nftables
 
     @property
-    def proxy_mode(self) -> _proxymodes.Mode:
+    def proxy_mode(self) -> proxymodes.Mode:
         """The mode in which the nodes' proxies run: the configured one, as far as this host's packet filter allows."""
         if not self.has_kernel_rules:
-            return _proxymodes.USERSPACE
+            return proxymodes.USERSPACE
         chosen = self.config.chosen_proxy_mode
-        return _proxymodes.NFTABLES if chosen is _proxymodes.IPTABLES and not self.iptables else chosen
+        return proxymodes.NFTABLES if chosen is proxymodes.IPTABLES and not self.iptables else chosen
 
     @property
     def layout(self) -> variants.Layout:
@@ -221,7 +221,7 @@ class Spec(Configured):
             losses = {"rootless": self.rootless_limitations, "without a packet filter": self.iptables_limitations}
             return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
         userspace = "Services are forwarded in userspace, NetworkPolicies are refused"
-        from minik8s.componentbase.linux.privileges import has_root  # most commands never get here
+        from minik8s.util.linux.privileges import has_root  # most commands never get here
 
         on_docker_bridge = self.runtime == "docker" and not has_root()
         pod_network = "are on Docker's bridge" if on_docker_bridge else "share this machine's network"
@@ -232,7 +232,7 @@ class Spec(Configured):
     def rootless_limitations(self) -> str:
         if not self.rootless:
             return ""
-        from minik8s.componentbase.linux import cgroups  # most commands never get here
+        from minik8s.util.linux import cgroups  # most commands never get here
 
         has_cgroups = len(cgroups.missing_controllers(False)) < len(cgroups.CONTROLLERS)
         limits = "" if has_cgroups else "no CPU or process limits, and "

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import origin, selection
-from minik8s.componentbase.auth import kubeconfigfile
-from minik8s.componentbase.host import roots
+from minik8s.kubeclient.config import kubeconfigfile
+from minik8s.util.host import roots
 
 _USER_KUBECONFIG = "~/.kube/config"
 _OTHER_CLUSTER = "to use another cluster, pass --kubeconfig ~/.kube/config or set KUBECONFIG"

@@ -23,7 +23,7 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from minik8s.componentbase.formats.duration import parse_nanoseconds
+from minik8s.util.formats.duration import parse_nanoseconds
 
 _BOOLEANS = {"true": ("t", "1"), "false": ("f", "0")}
 

@@ -7,12 +7,12 @@ shared by all nodes.
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from minik8s.api.resourceclaims import DeviceId
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.cel import Budget, OutOfBudget
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.resourceclaims import DeviceId
 from minik8s.scheduler.devices import Amounts, Devices
-from minik8s.scheduler.node import NodeInfo
+from minik8s.scheduler.framework.node import NodeInfo
 from minik8s.scheduler.plugins.devices import capacity
 from minik8s.scheduler.plugins.devices.matching import AllocationError, InvalidPools, SelectorCache
 from minik8s.scheduler.plugins.devices.pools import UPDATED, Counters, Device, Pool, gather

@@ -2,10 +2,10 @@
 
 from collections import OrderedDict
 
+from minik8s.api.resourceclaims import DeviceId
 from minik8s.apimachinery.cel import Budget, CompileError, EvaluationError, OutOfBudget
 from minik8s.apimachinery.cel.devices import Selector, device_variable
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.resourceclaims import DeviceId
 from minik8s.scheduler.plugins.devices.pools import Device
 
 _MAX_SELECTORS = 256

@@ -3,12 +3,13 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from minik8s.apimachinery import meta, quantity, resourceclaims
+from minik8s.api import resourceclaims
+from minik8s.api.resourceclaims import DeviceId
+from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.quantity import Quantity
-from minik8s.apimachinery.resourceclaims import DeviceId
 from minik8s.scheduler.devices import Devices, pool_of
-from minik8s.scheduler.node import NodeInfo
+from minik8s.scheduler.framework.node import NodeInfo
 from minik8s.scheduler.plugins.node_affinity import node_selector_matcher
 
 #: Amounts by counter set and counter name. The partitions of one piece of hardware share a counter set.

@@ -3,9 +3,9 @@
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
+from minik8s.api.tolerations import tolerates
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.tolerations import tolerates
 from minik8s.scheduler.plugins.devices.matching import AllocationError
 from minik8s.scheduler.plugins.devices.pools import Device
 

@@ -10,7 +10,7 @@ from random import Random
 
 from minik8s.addons.federation import component, options
 from minik8s.apimachinery import meta
-from minik8s.cli.federation import _install
+from minik8s.cli.federation import install
 from minik8s.etcd_raft.client import EtcdClient
 from minik8s.kubeclient import ApiError, Client, Config
 from minik8s.kubeclient.federation import API_VERSION, FINALIZER, NAMESPACE, cluster_id
@@ -68,7 +68,7 @@ class Cluster:
     async def put(self, *objects, namespace="default"):
         for obj in objects:
             placed = {**obj, "metadata": {**obj["metadata"], "namespace": namespace}}
-            await _install.apply(self.client, self.api(obj["apiVersion"], obj["kind"]).plural, placed)
+            await install.apply(self.client, self.api(obj["apiVersion"], obj["kind"]).plural, placed)
 
     async def delete(self, obj, namespace="default", **how):
         await self.api(obj["apiVersion"], obj["kind"]).delete(meta.name(obj), namespace, **how)
@@ -123,7 +123,7 @@ class Federation:
 
     async def start(self):
         await asyncio.gather(*(cluster.start() for cluster in self.clusters.values()))
-        await _install.install(self.hub.client, float("inf"))
+        await install.install(self.hub.client, float("inf"))
         self.start_addon()
         await asyncio.sleep(10)  # until the garbage collector watches the new kinds
 
@@ -162,9 +162,9 @@ class Federation:
         await self.hub.put(secret, namespace=NAMESPACE)
         endpoint = f"https://{member.name}:{API_PORT}"
         spec = {"id": await cluster_id(member.client), "apiEndpoint": endpoint, "secretRef": {"name": member.name}}
-        cluster = _install.named(API_VERSION, "Cluster", member.name, spec=spec)
+        cluster = install.named(API_VERSION, "Cluster", member.name, spec=spec)
         cluster["metadata"]["finalizers"] = [FINALIZER]
-        await _install.apply(self.hub.client, "clusters", cluster)
+        await install.apply(self.hub.client, "clusters", cluster)
 
     async def join(self, *members):
         for member in members:

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from minik8s.apimachinery import meta
-from minik8s.cli.federation._access import grant
+from minik8s.cli.federation.access import grant
 from minik8s.cli.federation.local import purge_warning
 from minik8s.diagnosis import survey
 from minik8s.kubeclient import ApiError, TransportError

@@ -4,10 +4,11 @@ import base64
 
 import pytest
 
-from minik8s.addons.federation import _copies, _dependencies, _overrides, _status
-from minik8s.addons.federation._clusters import Streak
-from minik8s.addons.federation._kinds import Kind, Ref, is_propagatable
-from minik8s.addons.federation._selection import best_policy
+from minik8s.addons.federation import copies, dependencies, overrides
+from minik8s.addons.federation import status as status_module
+from minik8s.addons.federation.clusters import Streak
+from minik8s.addons.federation.kinds import Kind, Ref, is_propagatable
+from minik8s.addons.federation.selection import best_policy
 from minik8s.apimachinery import meta, names
 from minik8s.cli.cmd.rollout import _stateful_set_progress
 from minik8s.kubeclient import ConfigError
@@ -73,7 +74,7 @@ def test_dependencies_are_references_and_services_that_select_the_pods():
             "bare": {},
         }.items()
     ]
-    assert {f"{kind.name}/{name}" for kind, name in _dependencies.find(workload(**pod), services)} == {
+    assert {f"{kind.name}/{name}" for kind, name in dependencies.find(workload(**pod), services)} == {
         *("ConfigMap/env", "ConfigMap/projected", "Secret/init", "Secret/pull"),
         *("PersistentVolumeClaim/data", "ServiceAccount/sa", "Service/ours"),
     }
@@ -93,7 +94,7 @@ def test_dependencies_are_references_and_services_that_select_the_pods():
     ],
 )
 def test_image_components_are_overridden(image, component, operator, value, expected):
-    assert _overrides.override_image(image, {"component": component, "operator": operator, "value": value}) == expected
+    assert overrides.override_image(image, {"component": component, "operator": operator, "value": value}) == expected
 
 
 def test_the_more_precise_override_wins_and_other_members_are_untouched():
@@ -104,8 +105,8 @@ def test_the_more_precise_override_wins_and_other_members_are_untouched():
         override("east", selector(WEB, name="web"), name="a", **label("named")),
         override("east", name="b", **label("all")),
     ]
-    assert meta.labels(_overrides.apply(WEB, policies, cluster("east"))) == {"app": "web", "zone": "named"}
-    assert meta.labels(_overrides.apply(WEB, policies, cluster("west"))) == {"app": "web"}
+    assert meta.labels(overrides.apply(WEB, policies, cluster("east"))) == {"app": "web", "zone": "named"}
+    assert meta.labels(overrides.apply(WEB, policies, cluster("west"))) == {"app": "web"}
 
 
 @pytest.mark.parametrize(
@@ -113,31 +114,31 @@ def test_the_more_precise_override_wins_and_other_members_are_untouched():
 )
 def test_an_override_that_breaks_the_object_is_an_error(path):
     broken = override("east", plaintext=[{"path": path, "operator": "replace", "value": "x"}])
-    with pytest.raises(_overrides.OverrideError, match="OverridePolicy local: "):
-        _overrides.apply(WEB, [broken], cluster("east"))
+    with pytest.raises(overrides.OverrideError, match="OverridePolicy local: "):
+        overrides.apply(WEB, [broken], cluster("east"))
 
 
 def test_a_headless_service_stays_headless_and_a_claim_loses_its_volume():
     service = named("v1", "Service", "db", spec={"clusterIP": "None", "clusterIPs": ["None"], "ipFamilies": ["IPv6"]})
-    assert _copies.prune(service, None)["spec"] == {"clusterIP": "None"}
+    assert copies.prune(service, None)["spec"] == {"clusterIP": "None"}
     claim = named("v1", "PersistentVolumeClaim", "data", spec={"volumeName": "pv-1"}, status={"phase": "Bound"})
     claim["metadata"]["annotations"] = {
         "volume.kubernetes.io/selected-node": "n",
         "pv.kubernetes.io/bind-completed": "yes",
     }
-    pruned = _copies.prune(claim, None)
+    pruned = copies.prune(claim, None)
     assert (pruned["spec"], meta.annotations(pruned), "status" in pruned) == ({}, {}, False)
 
 
 def test_an_update_keeps_the_members_labels_and_drops_those_removed_in_the_hub():
     def copy_of(labels):
-        manifest = _copies.prune(workload(labels=labels), 1)
-        _copies.stamp(manifest, WEB, "hub")
+        manifest = copies.prune(workload(labels=labels), 1)
+        copies.stamp(manifest, WEB, "hub")
         return manifest
 
     live = copy_of({"kept": "1", "dropped": "1"})
     live["metadata"]["labels"]["theirs"] = "1"
-    assert set(meta.labels(_copies.merge(copy_of({"kept": "2"}), live))) == {
+    assert set(meta.labels(copies.merge(copy_of({"kept": "2"}), live))) == {
         "kept",
         "theirs",
         "federation.minik8s.io/hub",
@@ -151,7 +152,7 @@ def test_a_stalled_rollout_in_one_member_shows_in_the_hub():
         "east": {**WEB, "status": {"replicas": 2}},
         "west": {**WEB, "status": {"replicas": 1, "conditions": [stalled]}},
     }
-    summed = {"status": _status.aggregate(template, copies, current=False)}
+    summed = {"status": status_module.aggregate(template, copies, current=False)}
     assert (summed["status"]["replicas"], summed["status"]["observedGeneration"]) == (3, 2)
     assert meta.get_condition(summed, "Progressing")["message"] == "west: timed out"
     assert not meta.condition_is_true(summed, "Available")
@@ -177,7 +178,7 @@ def test_a_stateful_sets_rollout_ends_only_when_it_has_in_every_member(rolling_u
     halfway = stateful_set(2, rolling_update, updatedReplicas=1, currentRevision="old")
 
     def is_done(west):
-        status = _status.aggregate(template, {"east": finished, "west": west}, current=True)
+        status = status_module.aggregate(template, {"east": finished, "west": west}, current=True)
         return _stateful_set_progress({**template, "status": status})[1]
 
     assert not is_done(halfway)

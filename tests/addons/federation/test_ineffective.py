@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.addons.federation import _ineffective, _overrides
+from minik8s.addons.federation import ineffective, overrides
 from minik8s.apimachinery import meta
 from tests.addons.federation.objects import cluster, config_map, override, policy, selector, weighted, workload
 from tests.addons.federation.simulated import until
@@ -22,7 +22,7 @@ MEMBERS = [cluster("east"), cluster("west")]
     ],
 )
 def test_selectors_that_match_nothing_are_named(selectors, messages):
-    assert list(_ineffective.unmatched_selectors(selectors, [WEB, config_map("kube-root-ca.crt")])) == messages
+    assert list(ineffective.unmatched_selectors(selectors, [WEB, config_map("kube-root-ca.crt")])) == messages
 
 
 @pytest.mark.parametrize(
@@ -44,7 +44,7 @@ def test_selectors_that_match_nothing_are_named(selectors, messages):
 )
 def test_parts_of_a_propagation_policy_without_effect_are_named(spec, message):
     own = policy(selector(WEB), **spec)
-    [line] = _ineffective.of_propagation(own, [WEB], [own, policy(selector(WEB), name="zzz")], MEMBERS)
+    [line] = ineffective.of_propagation(own, [WEB], [own, policy(selector(WEB), name="zzz")], MEMBERS)
     assert message in line
 
 
@@ -58,7 +58,7 @@ def test_parts_of_a_propagation_policy_without_effect_are_named(spec, message):
 )
 def test_overriders_without_effect_are_named(overriders, message):
     own = override("east", **overriders)
-    [line] = _ineffective.of_override(own, [SETTINGS], [own], MEMBERS)
+    [line] = ineffective.of_override(own, [SETTINGS], [own], MEMBERS)
     assert message in line
 
 
@@ -68,8 +68,8 @@ def test_overriders_without_effect_are_named(overriders, message):
 )
 def test_an_override_that_makes_an_invalid_image_name_is_refused(component, value):
     rule = override("east", imageOverrider=[{"component": component, "operator": "replace", "value": value}])
-    with pytest.raises(_overrides.OverrideError, match=r"OverridePolicy local: .* an invalid image name"):
-        _overrides.apply(WEB, [rule], MEMBERS[0])
+    with pytest.raises(overrides.OverrideError, match=r"OverridePolicy local: .* an invalid image name"):
+        overrides.apply(WEB, [rule], MEMBERS[0])
 
 
 def test_the_accepted_condition_follows_the_objects(simulate):

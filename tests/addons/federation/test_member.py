@@ -2,8 +2,8 @@
 
 from unittest.mock import Mock
 
-from minik8s.addons.federation._member import Member, Work
-from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.addons.federation.member import Member, Work
+from minik8s.kubeclient.config.kubeconfig import Config
 
 
 async def test_a_template_that_changes_from_one_to_true_is_sent_again():

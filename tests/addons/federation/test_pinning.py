@@ -5,9 +5,10 @@ from random import Random
 
 import pytest
 
-from minik8s.addons.federation import _pinning, _quota, _volumes
-from minik8s.addons.federation._pinning import Holding, Pins
-from minik8s.addons.federation._placement import candidates, divide, duplicate, is_divided
+from minik8s.addons.federation import pinning, volumes
+from minik8s.addons.federation import quota as quota_module
+from minik8s.addons.federation.pinning import Holding, Pins
+from minik8s.addons.federation.placement import candidates, divide, duplicate, is_divided
 from tests.addons.federation.objects import DIVIDED, cluster, database, job, mounting, named, only, weighted, workload
 
 EAST, WEST = cluster("east"), cluster("west")
@@ -16,7 +17,7 @@ IN_EAST = Pins((("east", 2),))
 
 def place(template, placement, clusters, pins):
     members = candidates(placement, clusters)
-    return _pinning.schedule(template, members, pins, {}, {}, divided=is_divided(placement))
+    return pinning.schedule(template, members, pins, {}, {}, divided=is_divided(placement))
 
 
 def test_only_scaling_changes_a_members_replicas_and_scaling_back_undoes_it():
@@ -67,7 +68,7 @@ def test_a_duplicated_workload_loses_no_replica_when_it_becomes_divided():
 @pytest.mark.parametrize("stored", [{"east": 3}, {"east": 1, "west": 2}, {"east": 3, "west": 2}])
 def test_a_binding_without_pins_keeps_its_placement_even_in_the_middle_of_a_move(stored):
     template, members = database(replicas=3), candidates(weighted(west=1), [EAST, WEST])
-    pins = _pinning.recover(template, {name: Holding(count) for name, count in stored.items()}, members, 3)
+    pins = pinning.recover(template, {name: Holding(count) for name, count in stored.items()}, members, 3)
     assert place(template, weighted(west=1), [EAST, WEST], pins).targets == stored
 
 
@@ -83,8 +84,8 @@ def test_a_duplicated_copy_leaves_only_when_another_is_as_ready():
 )
 def test_claims_are_retained_until_the_pods_that_were_not_scaled_away_are_gone(live, pods, scaled_from, policy):
     copy = {**database(replicas=live, whenScaled="Delete"), "status": {"replicas": pods}}
-    protected = _volumes.protect_claims(database(whenScaled="Delete"), copy, scaled_from)
-    assert protected["spec"][_volumes.RETENTION]["whenScaled"] == policy
+    protected = volumes.protect_claims(database(whenScaled="Delete"), copy, scaled_from)
+    assert protected["spec"][volumes.RETENTION]["whenScaled"] == policy
 
 
 @pytest.mark.parametrize(
@@ -99,5 +100,5 @@ def test_claims_are_retained_until_the_pods_that_were_not_scaled_away_are_gone(l
 )
 def test_pods_fit_beside_the_hubs_own_and_other_workloads(template, spec, pods):
     quota = named("v1", "ResourceQuota", "q", spec=spec, status={"used": {"pods": "1"}})
-    others = [_quota.charge(workload("other", 2))]
-    assert _quota.fit(_quota.charge(template), None, others, [quota], [])[0] == pods
+    others = [quota_module.charge(workload("other", 2))]
+    assert quota_module.fit(quota_module.charge(template), None, others, [quota], [])[0] == pods

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from minik8s.addons.federation._placement import choose, divide, hold_surplus, schedule
+from minik8s.addons.federation.placement import choose, divide, hold_surplus, schedule
 from tests.addons.federation.objects import DIVIDED, cluster, config_map, job, weighted, workload
 
 EAST, WEST, NORTH = cluster("east"), cluster("west"), cluster("north", tier="spare")

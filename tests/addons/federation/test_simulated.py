@@ -3,7 +3,7 @@
 import asyncio
 
 from minik8s.apimachinery import meta
-from minik8s.cli.federation import _adopt
+from minik8s.cli.federation import adopt
 from minik8s.kubeclient.federation import API_VERSION, FORCE_UNJOIN, HUB_LABEL, TEMPLATE_UID, cluster_id
 from tests.addons.federation.objects import (
     DIVIDED,
@@ -203,7 +203,7 @@ def test_adopted_copies_keep_their_pods_and_their_places(simulate):
         await east.put({**db, "metadata": metadata})
         await federation.await_spread("db", 0, 2, 0)
         pods = uids(east, "db")
-        assert await _adopt.adopt(east.client, "0123abcd", await cluster_id(hub.client)) == 1
+        assert await adopt.adopt(east.client, "0123abcd", await cluster_id(hub.client)) == 1
         await federation.join(east, west)
         await hub.put(policy(*WORKLOADS, placement=DIVIDED), database("other"))
         await asyncio.sleep(QUIET)

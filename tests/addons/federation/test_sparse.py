@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from minik8s.cli.federation._crds import DEFINITIONS
+from minik8s.cli.federation.crds import DEFINITIONS
 from minik8s.kubeclient.federation import cluster_id
 from minik8s.simulation.components import API_PORT
 from tests.sparse.rounds import WATCHED, Round, custom_resource, name_of

@@ -11,8 +11,8 @@ import pytest_asyncio
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from minik8s.addons.ingress._annotations.unsupported import NGINX
 from minik8s.addons.ingress.actions import RouteAction
+from minik8s.addons.ingress.annotations.unsupported import NGINX
 from minik8s.addons.ingress.certificates import Certificates, context
 from minik8s.addons.ingress.controller import IngressController
 from minik8s.addons.ingress.downstream import ProxyState
@@ -22,8 +22,8 @@ from minik8s.addons.ingress.heads import Head
 from minik8s.addons.ingress.options import CONTROLLER
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.kubeclient import Client, Config
+from minik8s.net.tls.tlsfiles import TlsFiles
 from tests.addons.ingress.annotations.site import APR1, basic, secret
 from tests.addons.ingress.objects import certificate, definition, path
 from tests.apiserver.harness import ApiServer

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from minik8s.addons.ingress import _externalnames
+from minik8s.addons.ingress import externalnames
 
 
 async def test_addresses_follow_dns_and_outlast_its_outage(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -14,8 +14,8 @@ async def test_addresses_follow_dns_and_outlast_its_outage(monkeypatch: pytest.M
     answers = [[(("192.0.2.1", 0),)], outage, [(("192.0.2.2", 0),)], socket.gaierror(socket.EAI_NONAME, "")]
     lookup = Mock(side_effect=answers)
     monkeypatch.setattr(socket, "getaddrinfo", lookup)
-    monkeypatch.setattr(_externalnames, "_REFRESH_SECONDS", 0)
-    monkeypatch.setattr(_externalnames, "_RETRY_SECONDS", 0)
+    monkeypatch.setattr(externalnames, "_REFRESH_SECONDS", 0)
+    monkeypatch.setattr(externalnames, "_RETRY_SECONDS", 0)
     seen = asyncio.Queue()
 
     def changed(name: str) -> None:
@@ -23,7 +23,7 @@ async def test_addresses_follow_dns_and_outlast_its_outage(monkeypatch: pytest.M
         if not names.addresses(name):
             names.keep(())
 
-    names = _externalnames.ExternalNames(changed, "machine.example")
+    names = externalnames.ExternalNames(changed, "machine.example")
     assert names.addresses("host.minik8s.internal") == []
     async with asyncio.timeout(30):
         assert [await seen.get() for _ in range(3)] == [["192.0.2.1"], ["192.0.2.2"], []]

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from minik8s.addons.ingress import _parser
-from minik8s.addons.ingress._parser import CHUNKED, Parser
+from minik8s.addons.ingress import parser
 from minik8s.addons.ingress.heads import BadHead
+from minik8s.addons.ingress.parser import CHUNKED, Parser
 from tests.addons.ingress.proxying import Endpoint, Proxy, answer, endpoint, request_of
 
 HOST = b"Host: shop.example\r\n"
@@ -102,7 +102,7 @@ class ChunkedRequests:
 
     def __init__(self, data: bytes, size: int) -> None:
         self.body = bytearray()
-        self._parser = Parser(_parser.REQUESTS, self.on_head, self.body.extend, lambda: self.body.extend(b"."))
+        self._parser = Parser(parser.REQUESTS, self.on_head, self.body.extend, lambda: self.body.extend(b"."))
         for start in range(0, len(data), size):
             piece = data[start : start + size]
             position = 0

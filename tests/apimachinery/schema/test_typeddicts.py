@@ -5,7 +5,7 @@ import sys
 import tomllib
 
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.schema import _typeddicts
+from minik8s.apimachinery.schema import typeddicts
 from tests.conftest import REPOSITORY
 
 MISSPELT = """\
@@ -34,7 +34,7 @@ def generic(obj: dict[str, Any], old: Mapping[str, Any], same: T) -> int:
 
 
 def test_the_stub_matches_the_schemas():
-    assert _typeddicts.STUB.read_text() == _typeddicts.render(), f"run: python -m {_typeddicts.__name__}"
+    assert typeddicts.STUB.read_text() == typeddicts.render(), f"run: python -m {typeddicts.__name__}"
 
 
 def test_the_types_are_plain_dicts_at_run_time():
@@ -42,7 +42,7 @@ def test_the_types_are_plain_dicts_at_run_time():
 
 
 def test_mypy_rejects_misspelt_fields_and_an_object_of_another_kind(tmp_path):
-    shutil.copy(_typeddicts.STUB, tmp_path)
+    shutil.copy(typeddicts.STUB, tmp_path)
     (plugin,) = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["tool"]["mypy"]["plugins"]
     (tmp_path / "mypy.ini").write_text(f"[mypy]\nplugins = {REPOSITORY / plugin}\n")
     command = [sys.executable, "-m", "mypy", "--no-site-packages", "-c", MISSPELT]

@@ -5,7 +5,7 @@ import pytest
 from minik8s.apimachinery.resources import by_kind
 from minik8s.apimachinery.schema import parse_yaml, read_object
 from minik8s.apimachinery.schema.decoding import DecodeError
-from minik8s.componentbase.formats.reader import Limits
+from minik8s.util.formats.reader import Limits
 
 POD = by_kind("v1", "Pod")
 

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from minik8s.apiserver.admission._configuration import Configuration
+from minik8s.apiserver.admission.configuration import Configuration
 from tests.apiserver.cacher.filled import Pods
 from tests.apiserver.slices import count_time
 

@@ -4,8 +4,8 @@ import pytest
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.admission._ownerreferences import OwnerReferencesPermissionEnforcement
 from minik8s.apiserver.admission.chain import Attributes
+from minik8s.apiserver.admission.ownerreferences import OwnerReferencesPermissionEnforcement
 from minik8s.apiserver.authentication.user import User
 from tests.apiserver.admission.fakes import FakeAuthorizer
 

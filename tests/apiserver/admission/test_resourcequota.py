@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from minik8s.api.resourcequota import PodEvaluator
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apimachinery.resourcequota import PodEvaluator
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.lister import Lister

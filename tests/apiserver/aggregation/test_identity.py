@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.apiserver.aggregation.identity import headers_of, is_identity
 from minik8s.apiserver.authentication.user import User
-from minik8s.componentbase.net.httpstream import HttpError
+from minik8s.net.httpstream import HttpError
 
 
 def test_identity_headers_include_name_uid_groups_and_extras() -> None:

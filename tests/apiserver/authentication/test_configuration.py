@@ -7,7 +7,7 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from minik8s.apiserver.authentication import _expressions, _verifier
+from minik8s.apiserver.authentication import expressions, verifier
 from minik8s.apiserver.authentication.oidc import OpenIdTokens
 from minik8s.apiserver.authentication.optional import anonymous_access
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
@@ -121,7 +121,7 @@ async def test_nothing_of_a_bad_file_applies_until_it_is_corrected(identities, f
 
 
 async def test_a_rotated_key_replaces_the_old_one(identities, options, monkeypatch):
-    monkeypatch.setattr(_verifier, "REFETCH_SECONDS", 0)
+    monkeypatch.setattr(verifier, "REFETCH_SECONDS", 0)
     tokens = OpenIdTokens(options)
     old = cases.token(identities, "claims")
     assert await tokens.identify(old, ())
@@ -166,7 +166,7 @@ def test_the_flag_decides_on_anonymous_requests_unless_the_file_does(file, optio
 
 def test_only_expressions_need_the_cel_package(identities, file, options, monkeypatch):
     monkeypatch.setitem(sys.modules, "cel_expr_python", None)
-    _expressions._declarations.cache_clear()
+    expressions._declarations.cache_clear()
     with pytest.raises(ValueError, match=r"jwt\[2\].*expression: .* needs the package cel-expr-python"):
         OpenIdTokens(options)
     file.write_text(next(cases.files(identities.url))[1])

@@ -14,7 +14,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken, ServiceAccountTokens
 from minik8s.apiserver.storage.codec import Codec
-from minik8s.componentbase.auth.tokenkeys import Keys
+from minik8s.componentbase.tokenkeys import Keys
 
 ACCOUNT = {"kind": "ServiceAccount", "metadata": {"name": "robot", "namespace": "ns", "uid": "u1"}}
 POD = {"kind": "Pod", "metadata": {"name": "p", "namespace": "ns", "uid": "u2"}}

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.apiserver.authentication._verifier import Verifier
+from minik8s.apiserver.authentication.verifier import Verifier
 from minik8s.apiserver.webhooks.generic import WebhookError
 
 

@@ -8,7 +8,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.cacher import watcher as watching
 from minik8s.apiserver.cacher.index import LABELS, NODE_NAME
 from minik8s.apiserver.cacher.scan import Query, ensure_indexes, scan
-from minik8s.componentbase.world import World, enter
+from minik8s.util.world import World, enter
 from tests.apiserver.cacher.filled import Pods, drained, on_node, with_app
 from tests.holding import grown, held
 

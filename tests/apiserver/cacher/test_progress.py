@@ -8,9 +8,9 @@ from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.cacher import cacher as cacher_module
 from minik8s.apiserver.storage.store import Store
-from minik8s.componentbase import wait
-from minik8s.componentbase.backoff import Backoff
 from minik8s.etcd_raft.client import watch
+from minik8s.util import wait
+from minik8s.util.backoff import Backoff
 from tests.etcd_raft.processes import ClusterProcesses, real_etcd
 
 RESOURCE = lookup("", "v1", "configmaps")

@@ -17,7 +17,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.encryption import kms_pb2 as pb
 from minik8s.apiserver.encryption.kms import KMSPlugin
 from minik8s.apiserver.encryption.providers import KeyUnavailable
-from minik8s.componentbase import world
+from minik8s.util import world
 from tests.apiserver.conftest import Api, http_client
 from tests.apiserver.encryption.keys import SECRETS, configured, key, stored
 from tests.apiserver.encryption.plugin import Kms

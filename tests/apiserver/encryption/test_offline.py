@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.apiserver.encryption._offline import _transform
+from minik8s.apiserver.encryption.offline import _transform
 from tests.apiserver.encryption.keys import AT, OTHER, configured, key
 
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 from minik8s.apiserver.extensions.controller import CRDController
-from minik8s.apiserver.registry.kinds.customresource import CLEANUP_FINALIZER
+from minik8s.apiserver.registry.customresource import CLEANUP_FINALIZER
 from tests.apiserver.extensions.made import definition
 
 

@@ -13,7 +13,7 @@ from h2.config import H2Configuration
 from h2.connection import H2Connection
 from hyperframe.frame import Frame, GoAwayFrame, HeadersFrame, PingFrame
 
-from minik8s.componentbase.http2 import frames
+from minik8s.net.http2 import frames
 from tests.apiserver.harness import Pki
 
 DEADLINE = 120

@@ -10,12 +10,12 @@ from uvicorn.server import ServerState
 
 from minik8s.apiserver.http2 import connection
 from minik8s.apiserver.http2.connection import Http2Connection, Http2Settings
-from minik8s.componentbase.http2 import frames
-from minik8s.componentbase.http2.frames import ErrorCode
-from minik8s.componentbase.tokenbucket import TokenBucket
+from minik8s.net.http2 import frames
+from minik8s.net.http2.frames import ErrorCode
+from minik8s.util.tokenbucket import TokenBucket
 from tests.apiserver.http2.conftest import Served, serving
 from tests.apiserver.http2.peer import RawPeer, request_fields
-from tests.etcd_raft.grpc.raw import Wire
+from tests.net.grpc.raw import Wire
 from tests.waiting import eventually_async
 
 PING = frames.frame(frames.PING, 0, 0, bytes(8))

@@ -7,8 +7,8 @@ import pytest
 from hyperframe.frame import RstStreamFrame
 
 from minik8s.apiserver.encoding.pieces import PIECE_BYTES
-from minik8s.componentbase.http2 import frames
-from minik8s.componentbase.http2.frames import ErrorCode
+from minik8s.net.http2 import frames
+from minik8s.net.http2.frames import ErrorCode
 from tests.apiserver.http2.peer import request_fields
 from tests.waiting import eventually_async
 

@@ -2,8 +2,8 @@
 
 import contextlib
 
-from minik8s.apimachinery.protowire import wire
 from minik8s.apiserver.protobuf import MEDIA_TYPE, decode_body
+from minik8s.net.protowire import wire
 
 #: The Accept headers of client-go's typed clients and of its metadata client.
 TYPED = {"accept": f"{MEDIA_TYPE},application/json"}

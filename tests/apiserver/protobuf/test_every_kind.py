@@ -6,13 +6,13 @@ import struct
 import pytest
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
-from minik8s.apimachinery.protowire import wire
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apimachinery.schema import decode, schema_for
 from minik8s.apiserver.encoding.gojson import KINDS_WITH_RAW_FIELDS
 from minik8s.apiserver.protobuf.decode import MAGIC, MalformedBody, _messages, decode_body, fields_of, message_name
 from minik8s.apiserver.protobuf.encode import encode_body, envelope
 from minik8s.apiserver.storage import Codec
+from minik8s.net.protowire import wire
 from tests.apiserver.protobuf.samples import SERVED, stored
 from tests.apiserver.protobuf.wire import field as wire_field
 

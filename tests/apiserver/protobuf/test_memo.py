@@ -9,7 +9,8 @@ import pytest
 
 from benchmarks import podmix
 from minik8s.apimachinery.schema import decode, schema_for
-from minik8s.apiserver.protobuf import _memo, encode
+from minik8s.apiserver.protobuf import encode
+from minik8s.apiserver.protobuf import memo as memo_module
 from tests.apiserver.cacher.filled import PODS
 from tests.apiserver.protobuf.samples import SERVED, stored
 from tests.steady import steady
@@ -49,7 +50,7 @@ def near_copy(value, rng, name=""):
     return dict(fields)
 
 
-@pytest.mark.parametrize(("seed", "max_bytes"), [(0, _memo.MAX_BYTES), (1, _memo.MAX_BYTES), (2, 2000)])
+@pytest.mark.parametrize(("seed", "max_bytes"), [(0, memo_module.MAX_BYTES), (1, memo_module.MAX_BYTES), (2, 2000)])
 def test_bytes_are_the_same_with_and_without_the_memo(seed, max_bytes, monkeypatch):
     rng = random.Random(seed)
     pods = [decode(schema_for(PODS), {**pod.manifest, "status": pod.status})[0] for pod in podmix.pods(40, seed)]
@@ -61,8 +62,8 @@ def test_bytes_are_the_same_with_and_without_the_memo(seed, max_bytes, monkeypat
         for version in (obj, {**near_copy(obj, rng), "apiVersion": obj["apiVersion"], "kind": obj["kind"]}, obj)
     ]
     expected = encode_without_memo(objects)
-    monkeypatch.setattr(_memo, "MAX_BYTES", max_bytes)
-    monkeypatch.setattr(encode, "_memo", _memo.Memo())
+    monkeypatch.setattr(memo_module, "MAX_BYTES", max_bytes)
+    monkeypatch.setattr(encode, "_memo", memo_module.Memo())
     assert [encode.encode_body(obj) for obj in objects] == expected
     assert 0 < encode._memo.size <= max_bytes
     forget_writers()
@@ -70,7 +71,7 @@ def test_bytes_are_the_same_with_and_without_the_memo(seed, max_bytes, monkeypat
 
 def counting_memo():
     """Return a memo, an encoder that uses it, and the values that were really encoded."""
-    memo = _memo.Memo()
+    memo = memo_module.Memo()
     encoded = []
 
     def encode_json(value):
@@ -87,17 +88,17 @@ def test_shared_part_is_encoded_once():
 
 
 def test_memo_stays_within_its_limit():
-    memo = _memo.Memo()
+    memo = memo_module.Memo()
     write = memo.wrap(str.encode)
     (table,) = memo._tables
-    for text in ["x" * _memo.MAX_BYTES, *(f"{number:500}" for number in range(300))]:
+    for text in ["x" * memo_module.MAX_BYTES, *(f"{number:500}" for number in range(300))]:
         write(text)
-        assert sum(map(sys.getsizeof, [*table, *table.values()])) <= memo.size <= _memo.MAX_BYTES
+        assert sum(map(sys.getsizeof, [*table, *table.values()])) <= memo.size <= memo_module.MAX_BYTES
 
 
 @steady
 async def test_idle_server_holds_nothing(monkeypatch):
-    monkeypatch.setattr(_memo, "LIFETIME_SECONDS", 0.01)
+    monkeypatch.setattr(memo_module, "LIFETIME_SECONDS", 0.01)
     memo, write, encoded = counting_memo()
     for _ in range(2):
         write("a")

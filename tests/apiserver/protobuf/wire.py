@@ -1,6 +1,6 @@
 """Builds protobuf messages byte by byte."""
 
-from minik8s.etcd_raft.varint import encode_varint
+from minik8s.net.varint import encode_varint
 
 
 def field(number: int, value: bytes | str | int) -> bytes:

@@ -5,10 +5,10 @@ from typing import Any
 
 import yaml
 
-from tests.apiserver.registry.kinds.csrs import request as certificate_request
-from tests.apiserver.registry.kinds.trust import bundle as trust_bundle
-from tests.apiserver.registry.kinds.trust import request as pod_certificate_request
+from tests.apiserver.registry.csrs import request as certificate_request
 from tests.apiserver.registry.made import Object
+from tests.apiserver.registry.trust import bundle as trust_bundle
+from tests.apiserver.registry.trust import request as pod_certificate_request
 
 FOLDER = Path(__file__).parent / "full"
 OBJECTS: list[Object] = [

@@ -2,9 +2,9 @@
 
 import pytest
 
-from minik8s.apimachinery.validation.address_rules import validate_cidr, validate_ip
-from tests.apiserver.registry.kinds.policies import network_policy
+from minik8s.api.validation.address_rules import validate_cidr, validate_ip
 from tests.apiserver.registry.made import create, service, strategy_of, update, update_refusals
+from tests.apiserver.registry.policies import network_policy
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apiserver.registry import STRATEGIES
-from minik8s.apiserver.registry.kinds.pod_status import validate_pod_status
+from minik8s.apiserver.registry.core.pod_status import validate_pod_status
 
 
 @pytest.mark.parametrize("plural", ["devicetaintrules", "podcertificaterequests", "storageversionmigrations"])

@@ -4,7 +4,7 @@ import asyncio
 import socket
 import ssl
 
-from minik8s.apiserver.serving._acceptor import Acceptor
+from minik8s.apiserver.serving.acceptor import Acceptor
 
 
 async def test_no_handshake_is_begun_with_clients_that_have_hung_up(pki):

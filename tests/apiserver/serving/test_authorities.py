@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.apiserver.authentication import x509
 from minik8s.apiserver.serving.server import build
-from minik8s.componentbase.x509.certificate import CertificateError
+from minik8s.net.x509.certificate import CertificateError
 from tests.apiserver.harness import Pki
 from tests.waiting import eventually_async
 

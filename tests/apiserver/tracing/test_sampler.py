@@ -1,7 +1,7 @@
 from types import SimpleNamespace
 
 from minik8s.apiserver.tracing.filters import Sampler
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 
 def test_sampling_leaves_the_decisions_of_a_seeded_run_unchanged():

@@ -6,7 +6,7 @@ from typing import Any, cast
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.usage.collector import Collector
-from minik8s.componentbase.net.httpstream import HttpError
+from minik8s.net.httpstream import HttpError
 
 
 class Broken:

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.apiserver.usage import metrics, scrape
 from minik8s.apiserver.usage.scrape import Scrape
-from minik8s.componentbase.world import MACHINE
+from minik8s.util.world import MACHINE
 
 BEGAN = 1_700_000_000
 

@@ -11,8 +11,8 @@ import pytest
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient, trust
-from minik8s.componentbase.net import httpstream
-from minik8s.componentbase.net.httpstream import HttpError, Location
+from minik8s.net import httpstream
+from minik8s.net.httpstream import HttpError, Location
 from tests.apiserver.admission.webhook_server import WebhookServer, running
 from tests.apiserver.harness import Pki
 

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.apiserver.webhooks import generic
 from minik8s.apiserver.webhooks.generic import GenericWebhook, WebhookError
-from minik8s.componentbase.backoff import Backoff
+from minik8s.util.backoff import Backoff
 from tests.apiserver.authentication.identity_server import kubeconfig, running
 from tests.apiserver.harness import Pki
 

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.cli.cmd import _diskadvice
+from minik8s.cli.cmd import diskadvice
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.diagnosis import Finding, Ref, Survey
@@ -36,7 +36,7 @@ def home(tmp_path, monkeypatch):
         home = Home("default")
         home.create()
         Spec("default", ports={"etcd-0/client": 2379, "etcd-0/peer": 2380}).save(home)
-        monkeypatch.setattr(_diskadvice, "home_of", lambda _: home)
+        monkeypatch.setattr(diskadvice, "home_of", lambda _: home)
         yield home
 
 
@@ -52,7 +52,7 @@ def explained():
         return ANSWERS[path]
 
     session = SimpleNamespace(config=None, client=SimpleNamespace(json=answer))
-    [finding] = asyncio.run(_diskadvice.with_usage(Survey("", (PRESSURE,)), [PRESSURE], session)).findings
+    [finding] = asyncio.run(diskadvice.with_usage(Survey("", (PRESSURE,)), [PRESSURE], session)).findings
     return finding
 
 

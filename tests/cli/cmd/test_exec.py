@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 
 from minik8s.cli.cmd import exec
-from minik8s.cli.cmd._detach import DetachKeys
+from minik8s.cli.cmd.detach import DetachKeys
 from tests.cli.pairs import outcomes
 
 

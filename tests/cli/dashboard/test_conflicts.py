@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.cli.dashboard._conflicts import changed_fields, conflicts
+from minik8s.cli.dashboard.conflicts import changed_fields, conflicts
 
 
 def named(**values):

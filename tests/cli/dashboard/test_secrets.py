@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from minik8s.cli.dashboard import _secrets
+from minik8s.cli.dashboard import secrets
 from minik8s.cli.util.errors import CliError
 
 ENCODED = base64.b64encode(b"marker-now").decode()
@@ -28,29 +28,29 @@ def test_response_and_watch_event_keep_the_name_and_no_value(document):
             yield event[start : start + 7]
 
     async def watched():
-        return b"".join([chunk async for chunk in _secrets.conceal_watch(chunks())])
+        return b"".join([chunk async for chunk in secrets.conceal_watch(chunks())])
 
-    for sent in (_secrets.conceal_response(json.dumps(document).encode()), asyncio.run(watched())):
+    for sent in (secrets.conceal_response(json.dumps(document).encode()), asyncio.run(watched())):
         assert b'"name":"db"' in sent
         assert not leaks(sent.decode())
 
 
 def test_placeholder_changes_with_the_value_and_cannot_be_stored():
-    concealed = _secrets.conceal(SECRET)
-    other = _secrets.conceal({**SECRET, "data": {"pin": base64.b64encode(b"marker-new").decode()}})
+    concealed = secrets.conceal(SECRET)
+    other = secrets.conceal({**SECRET, "data": {"pin": base64.b64encode(b"marker-new").decode()}})
     assert concealed["metadata"]["annotations"]["a"] == "kept"
     assert concealed["data"]["pin"] != other["data"]["pin"]
     with pytest.raises(CliError, match="stringData"):
-        _secrets.refuse_placeholders({"stringData": {"renamed": concealed["data"]["pin"]}})
+        secrets.refuse_placeholders({"stringData": {"renamed": concealed["data"]["pin"]}})
 
 
 def test_error_that_quotes_the_object_keeps_only_its_cause():
     message = f"patch: Invalid value: {json.dumps(json.dumps(SECRET))}: illegal base64 data near {ENCODED}"
-    assert _secrets.conceal_message(message, SECRET) == (
+    assert secrets.conceal_message(message, SECRET) == (
         "patch: Invalid value: (hidden): illegal base64 data near (hidden)"
     )
 
 
 def test_namespace_named_secrets_is_not_concealed():
-    assert _secrets.holds_secrets("/api/v1/namespaces/secrets/secrets/db")
-    assert not _secrets.holds_secrets("/api/v1/namespaces/secrets/configmaps")
+    assert secrets.holds_secrets("/api/v1/namespaces/secrets/secrets/db")
+    assert not secrets.holds_secrets("/api/v1/namespaces/secrets/configmaps")

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from minik8s.checkout import ROOT
-from minik8s.cli.dashboard import _steps
+from minik8s.cli.dashboard import steps
 from minik8s.cli.util.errors import CliError
 
 PODS = "/api/v1/namespaces/{:namespace}/pods"
@@ -22,7 +22,7 @@ def test_every_span_that_a_component_opens_has_a_sentence():
     names = {name for file in files for name in opened.findall(file.read_text())}
 
     assert {"Score", "syncPod", "Ready", "Reconcile"} < names
-    assert [name for name in names if not _steps.explain(span(name))] == []
+    assert [name for name in names if not steps.explain(span(name))] == []
 
 
 @pytest.mark.parametrize(
@@ -39,27 +39,27 @@ def test_every_span_that_a_component_opens_has_a_sentence():
     ],
 )
 def test_the_sentence_is_the_most_specific_one(step, words):
-    assert words in _steps.explain(step)
+    assert words in steps.explain(step)
 
 
 def test_an_unknown_span_gets_no_sentence():
-    assert _steps.explain(span("Brew coffee")) == ""
+    assert steps.explain(span("Brew coffee")) == ""
 
 
 def test_scores_are_split_by_node_and_plugin():
     listed = ["b: TaintToleration 300, ImageLocality 1.5", "a: TaintToleration 0, ImageLocality 2"]
 
-    assert _steps.scores(span("Score", node="b", scores=listed)) == [
+    assert steps.scores(span("Score", node="b", scores=listed)) == [
         {"node": "b", "plugins": {"TaintToleration": 300, "ImageLocality": 1.5}, "chosen": True},
         {"node": "a", "plugins": {"TaintToleration": 0, "ImageLocality": 2}, "chosen": False},
     ]
-    assert _steps.scores(span("Score", node="only")) == []
-    assert _steps.scores(span("Score", scores=7)) == []
+    assert steps.scores(span("Score", node="only")) == []
+    assert steps.scores(span("Score", scores=7)) == []
 
 
 @pytest.mark.parametrize("path", ["scheduler/loop.py", "minik8s/kubeclient/informer.py"])
 async def test_a_steps_source_is_read(path):
-    assert await _steps.read_source(path) == (ROOT / path).read_text()
+    assert await steps.read_source(path) == (ROOT / path).read_text()
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ async def test_a_steps_source_is_read(path):
     ],
 )
 async def test_a_steps_source_opens_at_its_code(path, name, expected):
-    found = await _steps.locate(path, name)
+    found = await steps.locate(path, name)
     assert expected in found["text"].split("\n")[found["line"] - 1]
 
 
@@ -93,4 +93,4 @@ async def test_a_steps_source_opens_at_its_code(path, name, expected):
 )
 async def test_only_our_own_modules_are_read(path):
     with pytest.raises(CliError, match="is not a source file"):
-        await _steps.read_source(path)
+        await steps.read_source(path)

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cli.kustomize import builder
-from minik8s.componentbase.formats import reader
-from minik8s.componentbase.formats.yamlwriter import dump
+from minik8s.util.formats import reader
+from minik8s.util.formats.yamlwriter import dump
 from tests.cli.conftest import KUBECTL
 
 

@@ -4,7 +4,7 @@ import json
 import random
 from typing import Any
 
-from minik8s.componentbase.formats.yamlwriter import dump
+from minik8s.util.formats.yamlwriter import dump
 
 NAMES = ("web", "db", "a-web", "default")
 NAMESPACES = ("one", "two", "default")

@@ -9,7 +9,7 @@ import pytest
 from minik8s.cli.local import joined_node, lifecycle
 from minik8s.cli.root import run
 from minik8s.cli.table import find
-from minik8s.cluster.operations.nodes import images
+from minik8s.cluster.operations.images import catalog
 from minik8s.cluster.state.home import Home
 
 
@@ -36,7 +36,7 @@ def changed(tmp_path, monkeypatch):
         home.spec_file.write_text("{}")
         (home.pki / "ca.crt").write_text(home.name)
     names = []
-    monkeypatch.setattr(images, "submit", lambda home, *_: names.append(home.name) or 0)
+    monkeypatch.setattr(catalog, "submit", lambda home, *_: names.append(home.name) or 0)
     return names
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.cli.root import run
-from minik8s.cluster.operations.nodes import images
+from minik8s.cluster.operations.images import catalog
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -67,6 +67,6 @@ def test_in_composes_admin_the_error_has_the_two_commands_that_work(tmp_path, mo
 
 
 def test_a_dockerfile_that_is_not_read_is_named_with_its_command(monkeypatch, capsys):
-    monkeypatch.setattr(images, "submit", lambda *arguments, result: 0)
+    monkeypatch.setattr(catalog, "submit", lambda *arguments, result: 0)
     assert run("image build", ["-t", "a:1", "--name=default", "--", "my app"]) == 0
     assert "run: mk8s image build 'my app' -f 'my app/Dockerfile' -t a:1 --name=default\n" in capsys.readouterr().err

@@ -1,6 +1,6 @@
 import pytest
 
-from minik8s.cli.local import _outdated
+from minik8s.cli.local import outdated
 
 CURRENT = {"docker.io/library/shop:1": ["sha256:aaaa", "sha256:bbbb"]}
 
@@ -24,6 +24,6 @@ def test_a_container_is_outdated_if_its_name_now_means_another_image(image, imag
         "spec": {"containers": [{"name": "main", "image": image}]},
         "status": {"containerStatuses": [{"name": "main", "imageID": image_id}]},
     }
-    assert bool(_outdated.old_images(pod, CURRENT)) == is_old
+    assert bool(outdated.old_images(pod, CURRENT)) == is_old
     pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
-    assert not _outdated.old_images(pod, CURRENT)
+    assert not outdated.old_images(pod, CURRENT)

@@ -1,7 +1,7 @@
 """A command's own flag is not taken for the global flag of the same name."""
 
 from minik8s.cli.root import run
-from minik8s.cluster.operations.nodes import images
+from minik8s.cluster.operations.images import catalog
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -11,7 +11,7 @@ def test_image_build_passes_its_user_to_the_image(tmp_path, monkeypatch, capsys)
     Home("default").create()
     Spec("default").save(Home("default"))
     calls = []
-    monkeypatch.setattr(images, "submit", lambda home, request, **_: calls.append(request) or 0)
+    monkeypatch.setattr(catalog, "submit", lambda home, request, **_: calls.append(request) or 0)
     assert run("image build", [str(tmp_path), "--tag=web", "--user=1234"]) == 0
     assert calls[0].user == "1234"
     assert run("image rm", ["web", "--user=1234"]) == 1

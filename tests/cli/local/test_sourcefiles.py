@@ -1,6 +1,6 @@
 """Which saves restart a component under ``mk8s dev --watch``."""
 
-from minik8s.cli.local._sourcefiles import SourceFiles, packages_of
+from minik8s.cli.local.sourcefiles import SourceFiles, packages_of
 
 
 def test_data_files_count_but_only_modules_must_compile(tmp_path):

@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.cli.local import workloads
 from minik8s.cluster import deadline, progress
-from minik8s.componentbase import wait
+from minik8s.util import wait
 
 META = {"name": "web", "namespace": "default", "uid": "1"}
 

@@ -6,7 +6,7 @@ import ssl
 from pathlib import Path
 from unittest import mock
 
-from minik8s.componentbase.auth import selfsigned
+from minik8s.net.tls import selfsigned
 
 _CLIENTS = ("ann", "bob")
 

@@ -17,7 +17,7 @@ import yaml
 
 from minik8s.cli import root, table
 from minik8s.kubeclient import rest, streams
-from minik8s.kubeclient.wire import Response
+from minik8s.kubeclient.transport.wire import Response
 from tests.cli.pairs import callers, home, project, sockets
 from tests.cli.pairs.lines import INSPECTING, OVER_TLS, WITH_HOME, Line
 from tests.cli.pairs.running import RunningServer

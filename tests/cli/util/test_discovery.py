@@ -2,7 +2,7 @@ import os
 from pathlib import Path
 
 from minik8s.cli.util.discovery import ApiResource, DiscoveryCache
-from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.kubeclient.config.kubeconfig import Config
 from tests.cli.conftest import Commands
 
 PODS = ApiResource("", "v1", "pods", "pod", "Pod", True, ("po",), ("all",), ("get",), ("log",))

@@ -16,8 +16,8 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import userfile
 from minik8s.kubeclient import Config
+from minik8s.util.host import userfile
 
 
 @pytest.fixture

@@ -14,8 +14,8 @@ from minik8s.cli.util import session
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import certificates, keyfiles, validity
 from minik8s.cluster.planning.parts import Request
-from minik8s.componentbase.auth.kubeconfig import Config
-from minik8s.kubeclient.wire import ConnectError
+from minik8s.kubeclient.config.kubeconfig import Config
+from minik8s.kubeclient.transport.wire import ConnectError
 from tests.cluster.certs.samples import make
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.cluster.host._devices import stray_mounts
+from minik8s.cluster.host.devices import stray_mounts
 
 MACHINE = ["2 1 0:5 / /dev rw shared:2 - devtmpfs udev rw"]
 CONTAINER = ["2 1 0:60 / /dev rw - tmpfs tmpfs rw"]

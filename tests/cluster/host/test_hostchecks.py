@@ -16,8 +16,8 @@ from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.compose import provision
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase import optional
-from minik8s.componentbase.linux import xtables
+from minik8s.util import optional
+from minik8s.util.linux import xtables
 from tests.e2e.running import ROOT
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("unshare", "ip", "iptables")]
@@ -40,7 +40,7 @@ hide() {
 # A kernel whose nf_tables refuses our rules.
 no_nftables() {
     mkdir /run/site; export PYTHONPATH=/run/site:$PYTHONPATH
-    echo 'from minik8s.componentbase.linux import nfttrial
+    echo 'from minik8s.util.linux import nfttrial
 nfttrial._try_in_new_namespace = lambda: "Operation not supported"' >/run/site/sitecustomize.py
 }
 put() { file=$(mktemp -p /run); printf "$2" >"$file"; mount --bind "$file" "$1"; }

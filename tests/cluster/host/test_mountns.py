@@ -10,7 +10,7 @@ pytestmark = [pytest.mark.root, pytest.mark.binary("unshare")]
 SCRIPT = """
 import os, sys
 from minik8s.cluster.host import _mountns, filesystem
-from minik8s.componentbase.linux import syscalls
+from minik8s.util.linux import syscalls
 
 def create(cpu):
     os.sched_setaffinity(0, {cpu})

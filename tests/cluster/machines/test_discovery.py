@@ -10,7 +10,7 @@ import orjson
 import pytest
 from cryptography import x509
 
-from minik8s.apimachinery.bootstraptokens import signature
+from minik8s.api.bootstraptokens import signature
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.machines.discovery import authority, find, pin

@@ -2,9 +2,9 @@
 
 import pytest
 
-from minik8s.cluster.machines._nftables import translate
-from minik8s.componentbase.linux.nftcommands import Table
-from tests.componentbase.linux.nft import assert_same_as_nft
+from minik8s.cluster.machines.nftables import translate
+from minik8s.util.linux.nftcommands import Table
+from tests.util.linux.nft import assert_same_as_nft
 
 RULES = [
     ("-i wg-mk8s0 -o cbr0 -j ACCEPT", 'iifname "wg-mk8s0" oifname "cbr0" accept'),

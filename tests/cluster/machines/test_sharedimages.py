@@ -14,7 +14,7 @@ MONTH = 30 * 86_400
 
 @pytest.mark.parametrize(("step", "expires"), [(0, True), (MONTH, False)])
 async def test_a_step_of_the_clock_expires_no_archive(tmp_path, monkeypatch, step, expires):
-    monkeypatch.setattr("minik8s.componentbase.world.MACHINE.clock_steps", lambda: step)
+    monkeypatch.setattr("minik8s.util.world.MACHINE.clock_steps", lambda: step)
     home = Home("test", tmp_path)
     file = sharedimages.folder(home) / "0"
     file.parent.mkdir(parents=True)

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.apimachinery import hollow
+from minik8s.api import hollow
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import wireguard
 from minik8s.cluster.machines.routing import check_wireguard, for_first_host, for_joined_host

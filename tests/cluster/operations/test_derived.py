@@ -8,13 +8,13 @@ import pytest
 from minik8s.apiserver.protobuf.encode import encode_body
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.operations._rewrites import keyobjects
 from minik8s.cluster.operations.recovery import snapshotrestore
+from minik8s.cluster.operations.rewrites import keyobjects
 from minik8s.cluster.operations.store import rejoin
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.auth.tokenkeys import Keys
+from minik8s.componentbase.tokenkeys import Keys
 from tests.cluster.operations.keyfiles import key, write_keys
 
 ROOT_CA = "/registry/configmaps/kube-system/kube-root-ca.crt"

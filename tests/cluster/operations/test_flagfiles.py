@@ -4,7 +4,7 @@ import json
 import shutil
 from pathlib import Path
 
-from minik8s.cluster.operations._rewrites import userfiles
+from minik8s.cluster.operations.rewrites import userfiles
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

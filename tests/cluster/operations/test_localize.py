@@ -4,7 +4,7 @@ from pathlib import Path
 
 import orjson
 
-from minik8s.cluster.operations._rewrites import localize
+from minik8s.cluster.operations.rewrites import localize
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.cluster.operations._machines import CONTROL_PLANE, Machine, spare
+from minik8s.cluster.operations.machines import CONTROL_PLANE, Machine, spare
 
 
 @pytest.mark.parametrize(

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._workflow import journal, runner
-from minik8s.cluster.operations._workflow.runner import Phase, Undo
-from minik8s.cluster.operations.lifecycle import _extras, restarting
+from minik8s.cluster.operations.lifecycle import extras, restarting
+from minik8s.cluster.operations.workflow import journal, runner
+from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers import _podshutdown
+from minik8s.cluster.providers import podshutdown
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -111,7 +111,7 @@ def test_up_abandons_a_killed_restore_that_has_replaced_nothing(home):
     journal.Journal(home, journal.RESTORE_BACKUP, "mk8s again").begin("stop")
     [problem] = journal.unfinished(home)
     assert "keep the cluster as it is with mk8s up --name demo" in problem
-    runner.run(_extras.after_restore(home, QUIET), journal.journal_of_up(home), QUIET)
+    runner.run(extras.after_restore(home, QUIET), journal.journal_of_up(home), QUIET)
     assert not journal.unfinished(home)
     assert not home.restoring.exists()
 
@@ -140,7 +140,7 @@ def test_ctrl_c_while_the_pods_stop_ends_an_operation_but_not_down(home, monkeyp
 
     Spec("demo", nodes=0, bridged=False).save(home)
     monkeypatch.setenv("MK8S_HOME", str(home.path.parent))
-    monkeypatch.setattr(_podshutdown._Shutdown, "wait", interrupt)
+    monkeypatch.setattr(podshutdown._Shutdown, "wait", interrupt)
     with pytest.raises(KeyboardInterrupt):
         restarting.stop(home, QUIET)
     assert restarting.down.down(home.name, QUIET, purge=True, grace_period=5)
@@ -185,7 +185,7 @@ def test_no_other_cluster_takes_the_ports_of_one_that_an_operation_has_stopped(h
 
 
 def test_neither_up_nor_a_shared_phase_asks_which_kind_of_cluster_it_has():
-    folder = Path(runner.__file__).parents[1] / "_phases"
+    folder = Path(runner.__file__).parents[1] / "phases"
     mode_check = re.compile(r"is_control_plane\(|state\.variants import (?!Bridged\n)")
     source = "".join(file.read_text() for file in (*folder.glob("*.py"), folder.parent / "lifecycle/up.py"))
     assert not [match[0] for match in mode_check.finditer(source)]
@@ -195,4 +195,4 @@ def test_only_what_chooses_the_phases_of_up_takes_a_whole_provider():
     """mypy then holds each phase to the small interface that it names."""
     operations = Path(runner.__file__).parents[1]
     takers = {file.name for file in operations.rglob("*.py") if re.search(r": \W?Provider\b", file.read_text())}
-    assert takers == {"_extras.py"}
+    assert takers == {"extras.py"}

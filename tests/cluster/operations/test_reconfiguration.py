@@ -4,12 +4,12 @@ import copy
 
 import pytest
 
-from minik8s.apiserver.encryption import _offline
+from minik8s.apiserver.encryption import offline
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import reconfiguration
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import journal_of_up, unfinished
+from minik8s.cluster.operations.phases import reconfiguration
 from minik8s.cluster.operations.recovery import snapshotrestore
+from minik8s.cluster.operations.workflow import runner
+from minik8s.cluster.operations.workflow.journal import journal_of_up, unfinished
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -32,7 +32,7 @@ IDENTITY = {"identity": {}}
 async def test_an_object_needs_its_own_key_for_its_own_resource(tmp_path, providers, resource, is_readable):
     stored = write_keys(tmp_path / "keys", key("one"))[0].seal(VALUE, KEY.encode())
     configured = write_keys(tmp_path / "keys", *providers, resource=resource)
-    assert await _offline.is_readable(configured, KEY.removeprefix("/registry/"), KEY.encode(), stored) == is_readable
+    assert await offline.is_readable(configured, KEY.removeprefix("/registry/"), KEY.encode(), stored) == is_readable
 
 
 def checked(spec, stored, home, *, is_requested=True):

@@ -7,8 +7,8 @@ import pytest
 from cryptography import x509
 
 from minik8s.cluster import ClusterError, pki
-from minik8s.cluster.host.networking import packetfilter
-from minik8s.cluster.operations._phases import serviceranges
+from minik8s.cluster.host.firewall import packetfilter
+from minik8s.cluster.operations.phases import serviceranges
 from minik8s.cluster.planning.config import podnetwork
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.options import UpOptions

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.health import startwatch
-from minik8s.cluster.operations.lifecycle import _aftermath, down
+from minik8s.cluster.operations.lifecycle import aftermath, down
 from minik8s.cluster.state import failure, inventory
 
 
@@ -34,5 +34,5 @@ def test_it_keeps_what_was_there_and_logs_that_explain_the_failure(monkeypatch, 
     monkeypatch.setattr(failure, "disk_hint", lambda home: "full" if before == "full disk" else "")
     monkeypatch.setattr(startwatch, "is_repairable", lambda provider: before == "stopped")
     start.diagnosis = Mock(repair_advice=str)
-    _aftermath.recover(start, error("failed"))
+    aftermath.recover(start, error("failed"))
     assert [call.kwargs for call in down.abort_start.mock_calls] == stops

@@ -7,10 +7,10 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError, deadline
-from minik8s.cluster.operations._phases import firstsync, replicas, verify
-from minik8s.cluster.operations._phases.firstsync import Restarts
-from minik8s.cluster.operations._phases.replicas import Replicas
-from minik8s.cluster.operations._workflow import baselines
+from minik8s.cluster.operations.phases import firstsync, replicas, verify
+from minik8s.cluster.operations.phases.firstsync import Restarts
+from minik8s.cluster.operations.phases.replicas import Replicas
+from minik8s.cluster.operations.workflow import baselines
 from minik8s.cluster.providers.interface import Row
 from minik8s.cluster.state.spec import Spec
 

@@ -7,14 +7,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from minik8s.cluster.providers import _probe
-from minik8s.cluster.providers._kubeadm import afterapi
-from minik8s.componentbase.net import asgi
+from minik8s.cluster.providers import probe
+from minik8s.cluster.providers.kubeadm import afterapi
+from minik8s.componentbase.serving import asgi
 
 
 @pytest.fixture(autouse=True)
 def own_network(monkeypatch):
-    monkeypatch.setattr(_probe, "netns", Mock())
+    monkeypatch.setattr(probe, "netns", Mock())
 
 
 async def answering(statuses):
@@ -23,10 +23,10 @@ async def answering(statuses):
 
 
 async def test_health_follows_the_status(monkeypatch):
-    monkeypatch.setattr(_probe, "_TIMEOUT", 600)
+    monkeypatch.setattr(probe, "_TIMEOUT", 600)
     async with await answering([200, 401, 503]) as server:
         url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/readyz"
-        assert [await asyncio.to_thread(_probe.health, 1, url) for _ in range(3)] == ["ok", "ok", "HTTP 503"]
+        assert [await asyncio.to_thread(probe.health, 1, url) for _ in range(3)] == ["ok", "ok", "HTTP 503"]
 
 
 @pytest.mark.linux
@@ -35,10 +35,10 @@ def test_a_closed_port_is_told_from_a_silent_one(scheme, monkeypatch):
     with socket.socket() as listener:
         listener.bind(("127.0.0.1", 0))
         url = f"{scheme}://127.0.0.1:{listener.getsockname()[1]}/readyz"
-        assert _probe.health(1, url) == "refused"
+        assert probe.health(1, url) == "refused"
         listener.listen()
-        monkeypatch.setattr(_probe, "_TIMEOUT", 0.01)
-        assert _probe.health(1, url) == "no answer"
+        monkeypatch.setattr(probe, "_TIMEOUT", 0.01)
+        assert probe.health(1, url) == "no answer"
 
 
 async def test_a_component_starts_once_the_api_is_ready(monkeypatch):

@@ -16,7 +16,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory, origin, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host.system import LINUX
+from minik8s.util.host.system import LINUX
 
 QUIET = Progress(quiet=True)
 

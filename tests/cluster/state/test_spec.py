@@ -18,7 +18,7 @@ from minik8s.cluster.planning.parts import API, REST, STORE, Plan
 from minik8s.cluster.planning.plan import plan
 from minik8s.cluster.state.home import Home, Reservations, machine_lock, write
 from minik8s.cluster.state.spec import Spec, others
-from minik8s.componentbase.host import system
+from minik8s.util.host import system
 from tests.ports import free_port
 from tests.waiting import eventually
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from minik8s.componentbase import upstream
-from minik8s.componentbase.formats import reader
 from minik8s.etcd_raft.server import flags as etcd_flags
+from minik8s.util.formats import reader
 
 NAMES = tomllib.loads(Path(__file__).with_name("names.toml").read_text())
 KUBEADM = reader.load_file(Path(__file__).with_name("kubeadm.yaml"))

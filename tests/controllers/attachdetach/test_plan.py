@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.attachdetach.plan import FORCE_SECONDS, Plan, attachment, plan
-from minik8s.kubelet.csi.attachments import name_of
+from minik8s.kubelet.volumes.csi.attachments import name_of
 from tests.controllers.persistentvolumes.making import volume
 
 IN_USE = "kubernetes.io/csi/d.example.com^disk"

@@ -2,7 +2,7 @@
 
 import base64
 
-from minik8s.apimachinery.bootstraptokens import signature
+from minik8s.api.bootstraptokens import signature
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.bootstrap.signer import signed, signing
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.apiserver.registry.kinds.trust import request
+from tests.apiserver.registry.trust import request
 
 
 @pytest.mark.simulation(nodes=1)

@@ -2,7 +2,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from minik8s.apimachinery import hollow, meta, volumes
+from minik8s.api import hollow, volumes
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import Context
 from minik8s.controllers.options import read

@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from minik8s.apimachinery import meta, volumes
+from minik8s.api import volumes
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.persistentvolumes.plan import (
     Bind,

@@ -4,7 +4,7 @@ from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 
 def pod_spec(image: str = "app:1", **spec: Any) -> Object:

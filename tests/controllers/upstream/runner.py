@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import Client, Config, InformerFactory
 from minik8s.kubeclient.discovery import ApiResource, preferred
+from minik8s.util.world import current_world
 from tests.controllers.upstream import golden
 from tests.controllers.upstream.golden import Steps
 from tests.controllers.upstream.scenario import NAMESPACE, Scenario

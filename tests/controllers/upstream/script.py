@@ -15,9 +15,9 @@ import yaml
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import MERGE_PATCH, STRATEGIC_MERGE_PATCH
-from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, ResourceClient
 from minik8s.kubeclient.discovery import ApiResource
+from minik8s.util.world import current_world
 from tests.controllers.upstream import objects
 from tests.controllers.upstream.snapshot import Observed
 from tests.waiting import eventually_async

@@ -10,7 +10,7 @@ import contextlib
 import tempfile
 from pathlib import Path
 
-from minik8s.componentbase.linux.netns import entered
+from minik8s.util.linux.netns import entered
 from tests.kubelet.images import docker_registry
 from tests.kubelet.images.registry_server import build, tar_of
 

@@ -10,7 +10,7 @@ import time
 
 import psutil
 
-from minik8s.componentbase.linux.netns import entered
+from minik8s.util.linux.netns import entered
 from tests.e2e.plain_user import OWN_ETC
 from tests.e2e.running import ROOT
 from tests.production import recording_server

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from minik8s.etcd_raft.raft.messages import Message, MessageType
-from minik8s.etcd_raft.server import _lookup, peers
+from minik8s.etcd_raft.server import lookup, peers
 from minik8s.etcd_raft.server.peers import Transport
 from minik8s.etcd_raft.tlsinfo import TLS
 from tests.waiting import eventually
@@ -70,8 +70,8 @@ async def test_each_address_of_a_peer_is_tried_and_the_last_refusal_is_raised(mo
     async with await asyncio.start_server(lambda _reader, writer: writer.close(), "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
         monkeypatch.setattr(socket, "getaddrinfo", lambda *arguments, **options: answers)
-        _reader, writer = await _lookup.open_connection("peer.invalid", port, None)
+        _reader, writer = await lookup.open_connection("peer.invalid", port, None)
         assert writer.get_extra_info("peername") == ("127.0.0.1", port)
         writer.close()
     with pytest.raises(ConnectionRefusedError):
-        await _lookup.open_connection("peer.invalid", port, None)
+        await lookup.open_connection("peer.invalid", port, None)

@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.etcd_raft.raft.core import Role
 from minik8s.etcd_raft.raft.messages import Message, MessageType
-from minik8s.etcd_raft.server import _ticker
+from minik8s.etcd_raft.server import ticker
 from tests.etcd_raft.raft.network import Network, member
 
 
@@ -16,8 +16,8 @@ class Loop:
     """Drives one member's ticker, as the Raft loop does."""
 
     def __init__(self, raft, monkeypatch):
-        monkeypatch.setattr(_ticker, "asyncio", SimpleNamespace(get_running_loop=lambda: self))
-        self.ticker = _ticker.Ticker(raft, 1.0, lambda: self.wakes.append(self.now))
+        monkeypatch.setattr(ticker, "asyncio", SimpleNamespace(get_running_loop=lambda: self))
+        self.ticker = ticker.Ticker(raft, 1.0, lambda: self.wakes.append(self.now))
         self.raft = raft
         self.now = 0.0
         self.wakes = []

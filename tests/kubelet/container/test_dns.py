@@ -2,8 +2,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.componentbase.net import resolvconf
 from minik8s.kubelet.container.dns import ClusterDns, hosts_file, kernel_hostname, pod_dns, within_limits
+from minik8s.net import resolvconf
 from tests.kubelet.making import pod
 
 

@@ -5,7 +5,7 @@ from minik8s.kubelet.container.resources import (
     pod_requests,
     qos_class,
 )
-from minik8s.kubelet.volumes._memory import pod_memory_limit
+from minik8s.kubelet.volumes.memory import pod_memory_limit
 from tests.kubelet.making import container, pod
 
 MEMORY = 10 << 30

@@ -17,7 +17,7 @@ from minik8s.kubelet.criapi import (
     SandboxState,
     SecurityContext,
 )
-from minik8s.kubelet.eviction import _layers
+from minik8s.kubelet.eviction import layers
 from minik8s.kubelet.logfiles import rotated
 from tests.kubelet.cri.conftest import SECONDS, AnyNode
 from tests.waiting import eventually_async
@@ -137,7 +137,7 @@ async def test_the_writable_layer_is_measured_without_the_image_and_volumes(node
     await node.shell(container, f"head -c {2 << 20} /dev/urandom | tee /file > /v/file")
 
     async def written() -> int | None:
-        size = (await _layers.used(node.runtime, [container, "0" * 64])).get(container, 0)
+        size = (await layers.used(node.runtime, [container, "0" * 64])).get(container, 0)
         return size if size >= 2 << 20 else None
 
     # containerd measures its snapshots periodically.

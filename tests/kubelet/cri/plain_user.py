@@ -69,7 +69,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
     directory = Path(tempfile.mkdtemp(prefix="mk8s-rootless-", dir="/var/tmp"))
     code = directory / "code"
-    for package in ("_images", "apimachinery", "componentbase", "kubelet"):
+    for package in ("api", "apimachinery", "componentbase", "images", "kubelet", "net", "util"):
         shutil.copytree(source_path(package), code / "minik8s" / package, ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copytree(Path(orjson.__file__).parent, code / "orjson")
     (directory / "script.py").write_text(SCRIPT)

@@ -9,8 +9,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from minik8s.cluster.host import hostchecks
-from minik8s.kubelet.cri.remote import _crio
 from minik8s.kubelet.cri.remote.connection import Connection
+from minik8s.kubelet.cri.remote.crio import copy_in
 from minik8s.kubelet.cri.remote.images import PAUSE, RemoteImages
 from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images import hostimage
@@ -79,7 +79,7 @@ def test_a_replaced_image_is_freed_once_no_container_uses_it(crio):
 def podman_builds(crio, built, name):
     """Put an image into the storage, as root's Podman does."""
     (crio.folder / "theirs").write_bytes(packed(docker_files((built, [name]))))
-    asyncio.run(_crio.copy_in(crio.endpoint.removeprefix("unix://"), f"docker-archive:{crio.folder}/theirs", [name]))
+    asyncio.run(copy_in(crio.endpoint.removeprefix("unix://"), f"docker-archive:{crio.folder}/theirs", [name]))
 
 
 def test_an_image_of_podman_is_no_garbage_even_after_it_was_loaded_and_replaced(crio):

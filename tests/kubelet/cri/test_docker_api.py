@@ -12,10 +12,10 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from minik8s.kubelet import _unwanted
+from minik8s.kubelet import unwanted
 from minik8s.kubelet.cri import connect
-from minik8s.kubelet.cri.docker import _podcgroups, _slices, events, logs, objects
 from minik8s.kubelet.cri.docker import engine as engine_module
+from minik8s.kubelet.cri.docker import events, logs, objects, podcgroups, slices
 from minik8s.kubelet.cri.docker import runtime as runtime_module
 from minik8s.kubelet.cri.native import cgroups
 from minik8s.kubelet.criapi import (
@@ -153,9 +153,9 @@ async def test_pod_with_limits_gets_a_cgroup_where_the_driver_allows(
     monkeypatch.setenv("DBUS_SYSTEM_BUS_ADDRESS", f"unix:path={tmp_path}/no-bus")
     written = {}
     hierarchies = cgroups.Hierarchies(1, dict.fromkeys(("cpu", "memory", "pids"), str(tmp_path)))
-    monkeypatch.setattr(_podcgroups, "detect", lambda: hierarchies)
+    monkeypatch.setattr(podcgroups, "detect", lambda: hierarchies)
     monkeypatch.setattr(cgroups, "_write", written.__setitem__)
-    runtime._pod_cgroups = _podcgroups.PodCgroups(str(tmp_path))
+    runtime._pod_cgroups = podcgroups.PodCgroups(str(tmp_path))
     await runtime._pod_cgroups.start(runtime._engine)
 
     pod = replace(POD, memory_limit_in_bytes=limit)
@@ -183,12 +183,12 @@ async def test_pod_with_limits_gets_a_slice_from_systemd(docker, tmp_path, monke
             del units[arguments[0]]
         return ([(name,) for name in units],)
 
-    monkeypatch.setattr(_slices, "_call", systemd)
-    monkeypatch.setattr(_podcgroups, "has_root", lambda: True)
+    monkeypatch.setattr(slices, "_call", systemd)
+    monkeypatch.setattr(podcgroups, "has_root", lambda: True)
     await runtime._pod_cgroups.start(runtime._engine)
     await runtime.run_pod_sandbox(replace(POD, cpu_quota=50_000, pids_limit=7))
     assert units == {fake.created[0]["HostConfig"]["CgroupParent"]: {"CPUQuotaPerSecUSec": 500_000, "TasksMax": 7}}
-    _podcgroups.remove_all(str(tmp_path), "systemd")
+    podcgroups.remove_all(str(tmp_path), "systemd")
     assert units == {}
 
 
@@ -449,7 +449,7 @@ async def test_a_sandbox_whose_pod_is_deleted_in_the_queue_never_reaches_the_eng
         return await queued
 
     monkeypatch.setattr(engine, "call_if_wanted", delete_while_all_threads_are_busy)
-    with pytest.raises(Interrupted), _unwanted.dropped_by(pod.check):
+    with pytest.raises(Interrupted), unwanted.dropped_by(pod.check):
         await runtime.run_pod_sandbox(POD)
     changes = ("/containers/create", "/containers/c/start", "/containers/c")
     assert [path for path, _, _ in fake.requests if path in changes] == sent

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.kubelet.cri.docker import _oomkills
+from minik8s.kubelet.cri.docker import oomkills
 from tests.steady import steady
 
 NOW = 1_800_000_000
@@ -17,7 +17,7 @@ def exited(code=137, seconds_ago=0):
 
 @pytest.fixture(autouse=True)
 def stopped_clock(monkeypatch):
-    monkeypatch.setattr(_oomkills, "time", SimpleNamespace(time=lambda: NOW))
+    monkeypatch.setattr(oomkills, "time", SimpleNamespace(time=lambda: NOW))
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ def stopped_clock(monkeypatch):
 )
 @steady
 async def test_a_fresh_sigkill_waits_for_its_cause(status, cause, delay, reason, waited):
-    kills = _oomkills.OomKills()
+    kills = oomkills.OomKills()
     loop = asyncio.get_running_loop()
     status = exited(**status)
     loop.call_later(delay, kills.record, cause, "c")
@@ -41,7 +41,7 @@ async def test_a_fresh_sigkill_waits_for_its_cause(status, cause, delay, reason,
 
 
 async def test_an_oom_kill_is_remembered_until_the_container_is_removed():
-    kills = _oomkills.OomKills()
+    kills = oomkills.OomKills()
     before = exited(seconds_ago=3600)
     after = exited(seconds_ago=3600)
     kills.record("oom", "c")

@@ -1,6 +1,6 @@
 import pytest
 
-from minik8s.kubelet.cri._build import dockerignore
+from minik8s.kubelet.cri.imagecommand.building import dockerignore
 from minik8s.kubelet.criapi import RuntimeServiceError
 
 FILES = [".env", "README.md", "a*b", "app/.env", "app/main.py", "app/main.pyc", "docs/api/keep.md", "docs/old.md"]

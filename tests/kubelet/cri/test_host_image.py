@@ -6,11 +6,11 @@ import os
 
 import pytest
 
-from minik8s.componentbase.host import programs
 from minik8s.kubelet.cri.remote.images import RemoteImages
 from minik8s.kubelet.criapi import ImageNotFound, Mount
 from minik8s.kubelet.images import folder, host
 from minik8s.kubelet.images.hostfollower import HostFollower
+from minik8s.util.host import programs
 from tests import imagecommand
 from tests.imagecommand import main as images
 from tests.kubelet.cri.conftest import BUSYBOX, IMAGE, RUNTIMES

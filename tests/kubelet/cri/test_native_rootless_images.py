@@ -25,7 +25,7 @@ from minik8s.kubelet.cri import connect
 from minik8s.kubelet.criapi import *
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.shim.processes import start_time
-from minik8s._images import requests
+from minik8s.images import requests
 from minik8s.kubelet.cri import imagecommand
 
 home, cases = sys.argv[2], orjson.loads(sys.argv[3])

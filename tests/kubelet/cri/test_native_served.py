@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.componentbase.host.system import socket_path
 from minik8s.kubelet.cri.remote import streaming
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
 from minik8s.kubelet.server import criserver
+from minik8s.util.host.system import socket_path
 from tests.kubelet.cri.conftest import IMAGE
 
 pytestmark = pytest.mark.root
@@ -45,7 +45,7 @@ def test_a_kubelet_imports_no_grpc_until_a_client_connects():
     script = "import sys, minik8s.kubelet.component; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
     assert "minik8s.kubelet.server.criserver" in modules
-    assert [name for name in modules if "grpc" in name or "protobuf" in name or "._devices." in name] == []
+    assert [name for name in modules if "grpc" in name or "protobuf" in name or ".cm.devices." in name] == []
 
 
 async def test_the_kubelets_containers_are_listed_filtered_and_inspected_by_short_ids(native, cri):

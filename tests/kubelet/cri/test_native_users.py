@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.criapi import Mount, NamespaceMode, RuntimeServiceError, SecurityContext
+from minik8s.util.linux.rtnetlink import Rtnetlink
 from tests.kubelet.cri.conftest import Node
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from minik8s.kubelet.cri.docker import _watcher
+from minik8s.kubelet.cri.docker import watcher
 from minik8s.kubelet.cri.docker.purge import purge
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.criapi import ContainerState, Mount, NamespaceMode, RuntimeServiceError, SecurityContext
@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.root, pytest.mark.binary("busybox", "podman", "runc")]
 @pytest.fixture(scope="module")
 def engine(busybox):
     with podman_service() as service, pytest.MonkeyPatch.context() as patch:
-        patch.setattr(_watcher, "_LOG_SECONDS", 15.0)  # the tests read a log as soon as its container has exited
+        patch.setattr(watcher, "_LOG_SECONDS", 15.0)  # the tests read a log as soon as its container has exited
         endpoint = f"docker+{service}"
         assert images([f"--engine={endpoint}", "load", str(busybox)]) == 0
         yield Engine(endpoint, f"--engine={endpoint}", partial(purge, endpoint))

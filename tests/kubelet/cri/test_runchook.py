@@ -7,8 +7,8 @@ import tempfile
 from pathlib import Path
 from types import SimpleNamespace
 
-from minik8s.kubelet._upstream.agent.component import _Network
 from minik8s.kubelet.cri.containerd import settings
+from minik8s.kubelet.upstream.agent.component import _Network
 
 MOUNT = {"destination": "/usr", "source": "/usr"}
 

@@ -5,12 +5,12 @@ import pytest
 from minik8s.addons.ingress.backends import _endpoints
 from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.options import Options as ApiOptions
-from minik8s.componentbase.net import httpstream
-from minik8s.componentbase.net.hollowaddress import is_hollow_address
-from minik8s.componentbase.world import World
 from minik8s.kubelet.hollow import identity
 from minik8s.kubelet.hollow.options import Options
+from minik8s.net import httpstream
+from minik8s.net.hollowaddress import is_hollow_address
 from minik8s.proxy.endpoint import slice_endpoints
+from minik8s.util.world import World
 
 
 def location(name, address):

@@ -5,7 +5,8 @@ import itertools
 
 import pytest
 
-from minik8s.apimachinery import hollow, meta
+from minik8s.api import hollow
+from minik8s.apimachinery import meta
 from minik8s.kubeclient import Client, Config
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 from minik8s.kubelet.hollow.component import HollowNodes

@@ -28,7 +28,7 @@ auth: {{htpasswd: {{realm: private, path: {folder}/htpasswd}}}}
 @asynccontextmanager
 async def serving(folder: Path, more: str = "", tls: str = "", port: int = 5000) -> AsyncIterator[None]:
     """Run a registry on 127.0.0.1:5000 in the test's network namespace, where the port is free."""
-    from minik8s.componentbase.linux.rtnetlink import Rtnetlink
+    from minik8s.util.linux.rtnetlink import Rtnetlink
 
     with Rtnetlink() as netlink:
         loopback = netlink.link("lo")

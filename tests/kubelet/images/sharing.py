@@ -12,9 +12,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from unittest import mock
 
-from minik8s._images import imagecache
-from minik8s.componentbase.host import trees
+from minik8s.images import imagecache
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
+from minik8s.util.host import trees
 from tests.kubelet.images.registry_server import FakeRegistry
 
 _KILLED = 137

@@ -9,10 +9,11 @@ from unittest import mock
 
 import pytest
 
-from minik8s._images import imagecache
-from minik8s._images.archive import opened
-from minik8s.cluster.operations.recovery import _archive
-from minik8s.kubelet.cri.native.imagestore import _layers, _seals
+from minik8s.cluster.operations.recovery import archive
+from minik8s.images import imagecache
+from minik8s.images.archive import opened
+from minik8s.kubelet.cri.native.imagestore import layers as layers_module
+from minik8s.kubelet.cri.native.imagestore import seals
 from minik8s.kubelet.cri.native.imagestore.cache import LayerCache, free_disk
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import RuntimeServiceError
@@ -35,13 +36,13 @@ class Registry(FakeRegistry):
 @pytest.fixture
 async def registry(monkeypatch):
     """A registry with ``IMAGE``. ``downloads`` counts the layers that any pull has fetched."""
-    download = _layers.Registry.blob
+    download = layers_module.Registry.blob
 
     async def count(self, blob, file):
         server.downloads += file.name.endswith("blob")
         await download(self, blob, file)
 
-    monkeypatch.setattr(_layers.Registry, "blob", count)
+    monkeypatch.setattr(layers_module.Registry, "blob", count)
     async with Registry() as server:
         server.add("app", "1", IMAGE)
         yield server
@@ -146,7 +147,7 @@ async def test_a_lost_layer_is_pulled_again_and_reported_while_a_container_runs_
 
 async def test_a_second_cluster_reads_none_of_a_layers_directories(registry, cluster, monkeypatch):
     await cluster("a").pull(registry.name())
-    monkeypatch.setattr(_seals, "walk", lambda layer: pytest.fail(f"{layer} was compared"))
+    monkeypatch.setattr(seals, "walk", lambda layer: pytest.fail(f"{layer} was compared"))
     await cluster("b").pull(registry.name())
     assert await cluster("b").prepare(registry.name())
 
@@ -168,7 +169,7 @@ async def test_an_entry_that_is_not_as_it_was_made_is_not_used(registry, cluster
     elif change == "copied":
         shutil.copytree(entry.files.rename(entry.directory / "original"), entry.files)
     else:
-        monkeypatch.setattr(_layers, "current_mapping", lambda: "range-0")
+        monkeypatch.setattr(layers_module, "current_mapping", lambda: "range-0")
         assert not await cluster("a").prepare(registry.name())
     await cluster("b").pull(registry.name())
     assert (registry.downloads, file_in(cluster("b"), registry.name()).read_bytes()) == (2, b"content")
@@ -206,7 +207,7 @@ async def test_the_least_recently_used_layers_that_no_cluster_needs_go_first(reg
     for tag in ("reused", "old", "reused", "new"):
         await cluster("test").pull(registry.name(tag))
         shutil.rmtree(cluster("test").layers.parent)
-    names = {_layers.layer_name(digest_of(layer)): tag for tag, layer in layers.items()}
+    names = {layers_module.layer_name(digest_of(layer)): tag for tag, layer in layers.items()}
     assert [names[entry.directory.name[:24]] for entry in cache.entries()] == ["needed", "reused", "new"]
     assert cache.prune() > 200_000
     assert [names[entry.directory.name[:24]] for entry in cache.entries()] == ["needed"]
@@ -286,7 +287,7 @@ def test_a_backup_takes_cached_layers_as_files_and_skips_deleted_ones(tmp_path):
     (tmp_path / "entry/bin").mkdir(parents=True)
     (layers / "cached").symlink_to(tmp_path / "entry")
     (layers / "deleted").symlink_to(tmp_path / "nowhere")
-    names = [name for name, _ in _archive.walk(tmp_path, "nodes/.images/layers", lambda _: True)]
+    names = [name for name, _ in archive.walk(tmp_path, "nodes/.images/layers", lambda _: True)]
     assert names == [f"nodes/.images/layers{name}" for name in ("", "/cached", "/cached/bin")]
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s._images.references import parse
+from minik8s.images.references import parse
 from minik8s.kubelet.cri.native.imagestore import hosts
 from minik8s.kubelet.criapi import RuntimeServiceError
 

@@ -1,6 +1,6 @@
 import pytest
 
-from minik8s._images.references import parse
+from minik8s.images.references import parse
 from minik8s.kubelet.images.keyring import lookup
 
 

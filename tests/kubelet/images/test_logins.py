@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from minik8s._images.references import parse
-from minik8s.apimachinery.pullcauses import PullCause
-from minik8s.kubelet._logins import sources
+from minik8s.api.pullcauses import PullCause
+from minik8s.images.references import parse
 from minik8s.kubelet.cri.containerd import settings
 from minik8s.kubelet.cri.native.imagestore import hosts
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
+from minik8s.kubelet.images.logins import sources
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 
 DOCKER = ".docker/config.json"
@@ -183,7 +183,7 @@ def test_settings_that_the_user_may_not_read_are_skipped(open_folder, monkeypatc
 #: Becomes root in a namespace as a plain user's cluster does, and prints the login that the helper gives.
 _IN_ROOTLESS_CLUSTER = f"""
 import ctypes, os
-from minik8s.kubelet._logins import sources
+from minik8s.kubelet.images.logins import sources
 from minik8s.kubelet.cri.native.imagestore import hosts
 sources._MACHINES_RUN = "/"
 entered, mapped = os.pipe(), os.pipe()

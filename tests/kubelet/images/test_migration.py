@@ -9,10 +9,10 @@ from unittest import mock
 
 import pytest
 
-from minik8s._images import imagecache
-from minik8s.componentbase.host import trees
-from minik8s.kubelet.cri.native.imagestore import _layers, _seals, cache
-from minik8s.kubelet.cri.native.imagestore._migration import migrate
+from minik8s.images import imagecache
+from minik8s.kubelet.cri.native.imagestore import cache, layers, seals
+from minik8s.kubelet.cri.native.imagestore.migration import migrate
+from minik8s.util.host import trees
 from tests.kubelet.images import sharing
 from tests.kubelet.images.registry_server import build, tar_of
 from tests.kubelet.images.sharing import store_of
@@ -52,7 +52,7 @@ def layer_of(cluster):
 def test_layers_move_without_a_download_and_outlast_the_cache(home, name, monkeypatch):
     old, renamed, new = (home / ".mk8s" / each for each in ("old", "renamed", "new"))
     sharing.pull_as_released(old, name)
-    monkeypatch.setattr(_layers, "_unpack", lambda *_: pytest.fail("a layer was downloaded"))
+    monkeypatch.setattr(layers, "_unpack", lambda *_: pytest.fail("a layer was downloaded"))
     old.rename(renamed)
     migrate()
     assert os.listdir(imagecache.location()) == []
@@ -124,7 +124,7 @@ def test_a_killed_migration_loses_nothing_and_is_finished_by_the_next(home, name
 def test_layers_that_do_not_fit_stay_in_use_and_are_not_read(tmp_path, name, caplog):
     with sharing.at_home(tmp_path), sharing.own_disk(tmp_path / ".local", "1m"):
         sharing.pull_as_released(tmp_path / ".mk8s/old", name)
-        with mock.patch.object(_seals, "_checksum", side_effect=AssertionError("a file was read")):
+        with mock.patch.object(seals, "_checksum", side_effect=AssertionError("a file was read")):
             migrate()
         assert "cannot be moved" in caplog.text
         assert asyncio.run(store_of(tmp_path / ".mk8s/old").prepare(name))

@@ -6,8 +6,8 @@ import tarfile
 
 import pytest
 
-from minik8s._images.archive import opened
-from minik8s.kubelet.cri.native.imagestore import _layers
+from minik8s.images.archive import opened
+from minik8s.kubelet.cri.native.imagestore import layers
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import RuntimeServiceError
 from tests.kubelet.images.registry_server import FakeRegistry, build, digest_of, tar_of
@@ -25,10 +25,10 @@ LAYERS = [
 @pytest.fixture
 def single_id(monkeypatch):
     """Unpack in a user namespace with one id, until ``undo`` is called on the result."""
-    run = _layers.programs.run_async
+    run = layers.programs.run_async
     with monkeypatch.context() as patch:
-        patch.setattr(_layers.programs, "run_async", lambda command, **k: run(["unshare", "-Ur", *command], **k))
-        patch.setattr(_layers, "current_mapping", lambda: "single-0")
+        patch.setattr(layers.programs, "run_async", lambda command, **k: run(["unshare", "-Ur", *command], **k))
+        patch.setattr(layers, "current_mapping", lambda: "single-0")
         yield patch
 
 
@@ -66,7 +66,7 @@ def as_of_an_earlier_release(root, monkeypatch):
     for path in (root / "layers").glob("*/*"):
         if "user.overlay.mk8s.owner" in os.listxattr(path, follow_symlinks=False):
             os.removexattr(path, "user.overlay.mk8s.owner")
-    monkeypatch.setattr(_layers, "current_mapping", lambda: "range-0")
+    monkeypatch.setattr(layers, "current_mapping", lambda: "range-0")
 
 
 async def test_an_earlier_releases_loaded_image_runs_and_loading_it_again_helps(tmp_path, single_id, monkeypatch):
@@ -101,8 +101,8 @@ async def test_a_loaded_image_with_ids_that_are_gone_names_the_remedy(tmp_path, 
     await load(tmp_path)
     store = ImageStore(str(tmp_path))
     os.chown(shown(store, "app:1", "program"), 65534, 65534)
-    monkeypatch.setattr(_layers, "current_mapping", lambda: "range-1")
-    monkeypatch.setattr("minik8s.kubelet.cri.native.imagestore._owners._is_unmapped", lambda *_: True)
+    monkeypatch.setattr(layers, "current_mapping", lambda: "range-1")
+    monkeypatch.setattr("minik8s.kubelet.cri.native.imagestore.owners._is_unmapped", lambda *_: True)
     with pytest.raises(RuntimeServiceError, match="ids than you have now: load"):
         await store.prepare("app:1")
     await load(tmp_path)

@@ -13,14 +13,14 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
-from minik8s._images import imagecache
-from minik8s._images.archive import opened
 from minik8s.cluster.operations.lifecycle import down
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory
-from minik8s.componentbase.host import trees
+from minik8s.images import imagecache
+from minik8s.images.archive import opened
 from minik8s.kubelet.cri.native.imagestore import cachecommand
-from minik8s.kubelet.cri.native.imagestore._layers import layer_name
+from minik8s.kubelet.cri.native.imagestore.layers import layer_name
+from minik8s.util.host import trees
 from tests.kubelet.images import sharing
 from tests.kubelet.images.registry_server import build, digest_of, tar_of
 from tests.kubelet.images.sharing import store_of

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from minik8s._images import layout
-from minik8s._images.manifest import DigestMismatch
-from minik8s._images.platforms import choose
+from minik8s.images import layout
+from minik8s.images.manifest import DigestMismatch
+from minik8s.images.platforms import choose
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
 from tests.kubelet.images.like_containerd.layers import zstd

@@ -10,7 +10,7 @@ import tarfile
 
 import pytest
 
-from minik8s._images import streams
+from minik8s.images import streams
 from minik8s.kubelet.cri.native.imagestore import unpack
 from tests.kubelet.images.registry_server import digest_of
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.apimachinery.pidlimit import DEFAULT_MAX_PIDS
+from minik8s.api.pidlimit import DEFAULT_MAX_PIDS
 from minik8s.kubelet.criapi import RuntimeFeatures, RuntimeServiceError
 from minik8s.kubelet.eviction import oom
 from minik8s.kubelet.kuberuntime import podlimits

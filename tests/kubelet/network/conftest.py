@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.network import routes
 from minik8s.kubelet.network.masquerade import Masquerade
 from minik8s.kubelet.network.pods import PodNetwork
+from minik8s.util.linux.rtnetlink import Rtnetlink
 from tests.kubelet.cri.conftest import own_network
 from tests.kubelet.network.places import CIDR, Namespaces
 

@@ -10,13 +10,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.componentbase.linux.nftables import Nftables
-from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
-from minik8s.kubelet._balancers import Balancer, LoopbackBalancers, loopback_balancers
 from minik8s.kubelet.criapi import RuntimeServiceError, SandboxState
+from minik8s.kubelet.network.balancers import Balancer, LoopbackBalancers, loopback_balancers
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import BRIDGE
-from minik8s.proxy import loopback
+from minik8s.proxy.userspace import loopback
+from minik8s.util.linux.nftables import Nftables
+from minik8s.util.linux.rtnetlink import BOOT, Route, Rtnetlink
 from tests.kubelet.network.places import OWN, listen, talk
 
 BALANCER = "127.143.1.1"

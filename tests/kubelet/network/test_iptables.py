@@ -4,8 +4,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from minik8s.componentbase.linux import xtables
 from minik8s.kubelet.network import iptables
+from minik8s.util.linux import xtables
 
 
 @pytest.fixture

@@ -5,9 +5,9 @@ from unittest.mock import AsyncMock, MagicMock, call
 
 import pytest
 
-from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route
 from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network import pods, routes
+from minik8s.util.linux.rtnetlink import BOOT, Link, Route
 
 pytestmark = pytest.mark.linux
 

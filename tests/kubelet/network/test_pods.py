@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
-from minik8s.componentbase.linux import rulewatch
-from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
 from minik8s.kubelet.network import routes
 from minik8s.kubelet.network.masquerade import Masquerade
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import BRIDGE, PodNetwork, link_name, purge
+from minik8s.util.linux import rulewatch
+from minik8s.util.linux.rtnetlink import Rtnetlink
 from tests.kubelet.network.places import CIDR, OWN, Namespaces, listen, talk
 from tests.security.wires import run
 
@@ -201,7 +201,7 @@ async def test_rules_come_back_after_a_firewall_has_flushed_them(
     network: PodNetwork, namespaces: Namespaces, monkeypatch: pytest.MonkeyPatch, with_iptables: bool
 ) -> None:
     monkeypatch.setattr("minik8s.kubelet.network.iptables.installed", lambda: with_iptables)
-    monkeypatch.setattr("minik8s.componentbase.linux.netns.machine_network", lambda: None)
+    monkeypatch.setattr("minik8s.util.linux.netns.machine_network", lambda: None)
     pod, outside = namespaces.new(), namespaces.new()
     ip = await network.attach("pod", pod, [PortMapping(8080, 80)])
     node_address = wire_up(outside)

@@ -3,10 +3,10 @@
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
-from minik8s.componentbase.linux.rtnetlink import Route
 from minik8s.kubelet.criapi import PortMapping
 from minik8s.kubelet.network import hostports, masquerade
 from minik8s.kubelet.network.routes import PROTOCOL, changes, gateways
+from minik8s.util.linux.rtnetlink import Route
 
 
 def node(name: str, ip: str) -> dict[str, Any]:

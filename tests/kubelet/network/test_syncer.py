@@ -8,7 +8,8 @@ from unittest import mock
 
 import pytest
 
-from minik8s.apimachinery import meta, podnetworks
+from minik8s.api import podnetworks
+from minik8s.apimachinery import meta
 from minik8s.kubelet.network import routes
 from tests.apiserver.harness import ApiServer
 from tests.kubelet.conftest import Node

@@ -1,8 +1,8 @@
 import pytest
 
-from minik8s.componentbase.net.httpstream import HttpError
 from minik8s.kubelet.probes.handlers import HandlerError, http_get
 from minik8s.kubelet.probes.http import MAX_BODY, get
+from minik8s.net.httpstream import HttpError
 from tests.kubelet.probes.servers import answering, plain
 
 

@@ -5,10 +5,10 @@ import selectors
 
 import pytest
 
-from minik8s.componentbase.world import World, enter
 from minik8s.kubelet.probes.handlers import HandlerError, ProbeResult
 from minik8s.kubelet.probes.manager import ProbeManager
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
+from minik8s.util.world import World, enter
 from tests.kubelet.making import SECOND, container, observed, pod, run, sandbox
 
 EXEC = {"exec": {"command": ["check"]}}

@@ -11,7 +11,7 @@ from starlette.requests import Request
 from minik8s.cluster.machines import sharedimages
 from minik8s.cluster.state.home import Home
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.server._images import ArchiveLoader
+from minik8s.kubelet.server.images import ArchiveLoader
 from minik8s.kubelet.server.lookup import RequestError
 from tests.kubelet.images.archives import FULL, docker_files, layout, packed
 from tests.kubelet.images.registry_server import build, tar_of

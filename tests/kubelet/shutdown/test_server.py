@@ -9,10 +9,11 @@ from unittest.mock import AsyncMock
 import orjson
 import pytest
 
-from minik8s.apimachinery import endedby, meta
+from minik8s.api import endedby
+from minik8s.apimachinery import meta
 from minik8s.cluster.operations.lifecycle.down import GRACE_PERIOD
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._podshutdown import pods_stopped
+from minik8s.cluster.providers.podshutdown import pods_stopped
 from minik8s.cluster.state.home import short_path
 from minik8s.kubelet import component
 from minik8s.kubelet.criapi import ContainerState

@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.componentbase.linux.cgroups import Hierarchies
 from minik8s.kubelet.stats import kernel
+from minik8s.util.linux.cgroups import Hierarchies
 
 V1 = {
     "cpuacct.usage": "2500000000",

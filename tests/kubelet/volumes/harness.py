@@ -6,8 +6,8 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError
-from minik8s.kubelet.csi.plugin import CSIPlugin
 from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.volumes.csi.plugin import CSIPlugin
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.manager import VolumeManager
 from minik8s.kubelet.volumes.pvc import ClaimVolumes

@@ -173,7 +173,7 @@ async def test_token_that_cannot_be_renewed_is_retried_less_and_less_often(harne
     of = mounting_pod({"projected": {"sources": [{}, {"serviceAccountToken": {"path": "./token"}}]}})
     await harness.volumes.set_up(of)
     harness.accounts.broken = True
-    monkeypatch.setattr("minik8s.componentbase.world.MACHINE.clock_offset", (4000,))
+    monkeypatch.setattr("minik8s.util.world.MACHINE.clock_offset", (4000,))
     delays = []
     for _ in range(6):
         await harness.volumes.set_up(of)

@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 
 from minik8s.apimachinery.meta import format_time
 from minik8s.kubeclient import ApiError
-from minik8s.kubelet.volumes import _podcertificates
-from tests.apiserver.registry.kinds.trust import KEY, NAME, bundle, certificate, request
+from minik8s.kubelet.volumes import podcertificates
+from tests.apiserver.registry.trust import KEY, NAME, bundle, certificate, request
 
 API = "certificates.k8s.io/v1"
 SIGNER = "example.com/pods"
@@ -152,12 +152,12 @@ async def test_pod_starts_once_its_certificate_is_issued_and_gets_a_new_key_at_r
     assert public == x509.load_pem_x509_certificate(chain.encode()).public_key()
     assert 0 < node.kubelet.volumes.renewal_in(pod["metadata"]["uid"]) <= 1800 + 300
 
-    class Later(type(_podcertificates.current_world())):
+    class Later(type(podcertificates.current_world())):
         def time(self):
             return time.time() + 4000
 
     with monkeypatch.context() as patch:
-        patch.setattr(_podcertificates, "current_world", Later)
+        patch.setattr(podcertificates, "current_world", Later)
         node.kubelet.workers.wake_all()
         second = await unanswered(node)
         await node.until("the warning", lambda: node.events("CertificateExpired"))
@@ -237,7 +237,7 @@ async def test_kubelet_may_request_only_what_a_pod_on_its_node_projects(node):
 
 @pytest.mark.parametrize("key_type", ["RSA3072", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519"])
 def test_request_proves_possession_of_the_new_key(key_type):
-    key, stub = _podcertificates._new_key(key_type)
+    key, stub = podcertificates._new_key(key_type)
     signed = x509.load_der_x509_csr(stub)
     assert signed.is_signature_valid
     assert signed.public_key() == serialization.load_pem_private_key(key, None).public_key()

@@ -6,9 +6,9 @@ import pytest
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.volumes import mounting
-from minik8s.kubelet.volumes._memory import tmpfs_size
 from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount
 from minik8s.kubelet.volumes.manager import VolumeFailure
+from minik8s.kubelet.volumes.memory import tmpfs_size
 from tests.kubelet.making import container, pod
 from tests.kubelet.volumes.harness import Harness, mounted, mounting_pod
 
@@ -218,7 +218,7 @@ async def test_a_token_is_renewed_in_its_file_with_any_clock(harness: Harness, m
     of = token_pod()
     harness.accounts.lifetime = lifetime
     await harness.volumes.set_up(of)
-    monkeypatch.setattr("minik8s.componentbase.world.MACHINE.clock_offset", (step,))
+    monkeypatch.setattr("minik8s.util.world.MACHINE.clock_offset", (step,))
     await harness.volumes.set_up(of)
     assert (mounted(harness, of) / "token").read_text() == "token2"
 

@@ -9,7 +9,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.volumes import atomic
-from minik8s.kubelet.volumes._nested import Backing, Planned, prepare
+from minik8s.kubelet.volumes.nested import Backing, Planned, prepare
 from tests.kubelet.volumes.harness import Harness
 from tests.kubelet.volumes.nested import VOLUMES, mounting, mounts_of, set_up
 

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.componentbase.host import installation, system
 from minik8s.kubelet import nodecopy
 from minik8s.kubelet.volumes.hostpath import NodeMount
 from minik8s.kubelet.volumes.manager import VolumeFailure
 from minik8s.kubelet.volumes.ownfiles import node_files
+from minik8s.util.host import installation, system
 from tests.kubelet.volumes.harness import Harness
 from tests.kubelet.volumes.nodefiles import mounted, node
 

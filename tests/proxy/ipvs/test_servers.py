@@ -2,9 +2,9 @@
 
 import pytest
 
-from minik8s.proxy._ipvs import program, servers
-from minik8s.proxy._ipvs.servers import Access, Place, Programmed, Server
 from minik8s.proxy.endpoint import Endpoint
+from minik8s.proxy.ipvs import program, servers
+from minik8s.proxy.ipvs.servers import Access, Place, Programmed, Server
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
 

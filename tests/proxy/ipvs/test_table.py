@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
-from minik8s.proxy._ipvs import table
-from minik8s.proxy._ipvs.servers import Access, Place
+from minik8s.proxy.ipvs import table
+from minik8s.proxy.ipvs.servers import Access, Place
 from minik8s.proxy.rules import Settings
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("nft")]

@@ -9,11 +9,11 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from minik8s.componentbase.linux import nftcommands
-from minik8s.componentbase.linux.nftcommands import Ruleset
 from minik8s.proxy.nftables.kernel import NftablesError
 from minik8s.proxy.nftables.syncer import NftablesProxier
 from minik8s.proxy.rules import Settings
+from minik8s.util.linux import nftcommands
+from minik8s.util.linux.nftcommands import Ruleset
 from tests.proxy.netns import NODE_IP, POD_IPS
 from tests.proxy.node import NFTABLES, Node
 from tests.proxy.objects import endpoint_slice, service

@@ -9,7 +9,6 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from minik8s.componentbase.linux.nftcommands import Command, Table
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.nftables import names
 from minik8s.proxy.nftables.frame import frame
@@ -17,9 +16,10 @@ from minik8s.proxy.nftables.part import part
 from minik8s.proxy.nftables.table import Content, steps
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
-from tests.componentbase.linux.nft import assert_same_as_nft
+from minik8s.util.linux.nftcommands import Command, Table
 from tests.proxy.objects import scenario
 from tests.proxy.samples import DATA, WEB, endpoint
+from tests.util.linux.nft import assert_same_as_nft
 
 NAMES = sorted(path.stem for path in DATA.glob("*.yaml"))
 TABLE = Table(4, names.TABLE)

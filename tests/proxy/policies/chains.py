@@ -1,8 +1,8 @@
 """Feeds the enforcer, and lists the chains that it left."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.linux.nftables import Nftables
-from minik8s.proxy.iptables import Iptables
+from minik8s.proxy.iptables.commands import Iptables
+from minik8s.util.linux.nftables import Nftables
 
 
 class Listed:

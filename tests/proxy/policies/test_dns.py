@@ -9,10 +9,10 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient.informer import Informer
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import PodNetwork
-from minik8s.proxy import loopback
-from minik8s.proxy.policies._dns import ClusterDns
+from minik8s.proxy.policies.dns import ClusterDns
 from minik8s.proxy.policies.enforcer import Enforcer
 from minik8s.proxy.policies.selection import Pod
+from minik8s.proxy.userspace import loopback
 from tests.kubelet.network.places import Namespaces
 from tests.proxy.policies.chains import Listed, chains_left
 from tests.proxy.policies.cluster import NODE, pod, policy

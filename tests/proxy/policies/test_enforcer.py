@@ -16,8 +16,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient.informer import Informer
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import PodNetwork
-from minik8s.proxy.policies import _backends, _marks, activation
+from minik8s.proxy.policies import activation, backends
 from minik8s.proxy.policies.enforcer import Enforcer
+from minik8s.proxy.policies.marks import FROM_POD, RECEIVED
 from tests.kubelet.network.places import OWN, Namespaces, listen, talk
 from tests.proxy.netns import sctp_greeting
 from tests.proxy.policies.chains import Listed, chains_left
@@ -164,7 +165,7 @@ async def test_rules_that_were_flushed_are_written_again(node: Node, monkeypatch
             shell("nft flush ruleset")
         assert node.calls("a", "c")
         async with asyncio.timeout(stretched(30)):
-            while not await _backends.in_force(4):
+            while not await backends.in_force(4):
                 await asyncio.sleep(0.02)
         assert not node.calls("a", "c")
     finally:
@@ -210,21 +211,21 @@ async def test_change_of_back_end_leaves_no_rules_and_opens_no_pod(
     iptables("-t", "mangle", "-A", "FORWARD", "-d", "192.0.2.1", "-j", "DROP")
     await node.apply(only_b)
     old_chains = await chains_left()
-    [other] = _backends.BACKENDS.keys() - {node.backend}
-    remove_rules = _backends.remove_rules
+    [other] = backends.BACKENDS.keys() - {node.backend}
+    remove_rules = backends.remove_rules
 
     async def remove_once_both_are_in_force(family: int, *, keep: str) -> None:
-        assert await _backends.in_force(4) == ["iptables", "nftables"]
+        assert await backends.in_force(4) == ["iptables", "nftables"]
         assert (node.calls("a", "c"), node.calls("b", "c")) == ("", node.ips["b"])
         await remove_rules(family, keep=keep)
 
     with monkeypatch.context() as patch:
-        patch.setattr(_backends, "remove_rules", remove_once_both_are_in_force)
+        patch.setattr(backends, "remove_rules", remove_once_both_are_in_force)
         if is_uninstalled:
             for program in [] if other == "nftables" else ["iptables", "iptables-save", "iptables-restore"]:
                 os.symlink(shutil.which(program), tmp_path / program)
             patch.setenv("PATH", str(tmp_path))
-            assert await _backends.first_usable(4) == other
+            assert await backends.first_usable(4) == other
         node.restart(other)
         await node.apply(only_b)
     assert not old_chains & await chains_left()
@@ -292,10 +293,10 @@ async def test_packets_that_the_node_relays_as_ipvs_does_are_filtered(node: Node
             return b"".join(iter(lambda: server.recv(1), b".")).decode()
 
     await node.apply({"ingress": [{"from": [{"podSelector": B}]}]})
-    assert relayed(_marks.RECEIVED) == "b"
+    assert relayed(RECEIVED) == "b"
     await node.apply({"podSelector": B, "policyTypes": ["Egress"]})
-    assert relayed(_marks.RECEIVED | _marks.FROM_POD) == "a"
-    marks = f"{_marks.RECEIVED | _marks.FROM_POD:#x}"
+    assert relayed(RECEIVED | FROM_POD) == "a"
+    marks = f"{RECEIVED | FROM_POD:#x}"
     iptables("-A", "INPUT", "-p", "tcp", "-m", "mark", "!", "--mark", f"{marks}/{marks}", "-j", "DROP")
     node.places["node"], node.ips["node"] = OWN, "10.97.5.1"
     assert node.calls("a", "node")

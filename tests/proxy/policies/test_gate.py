@@ -6,11 +6,11 @@ from typing import cast
 
 import pytest
 
-from minik8s._policies import gate
+from minik8s.api.policies import gate
 from minik8s.kubeclient.informer import Informer
-from minik8s.proxy.policies import _backends
-from minik8s.proxy.policies._gate import Gate
+from minik8s.proxy.policies import backends
 from minik8s.proxy.policies.enforcer import Enforcer
+from minik8s.proxy.policies.gate import Gate
 from minik8s.proxy.program import ProgramError
 from tests.proxy.policies.chains import Listed
 from tests.proxy.policies.cluster import NODE, pod, policy
@@ -60,7 +60,7 @@ def recorder(monkeypatch):
     async def has_rules(family):
         return False
 
-    monkeypatch.setattr(_backends, "BACKENDS", {"fake": _backends.Entry(has_rules, lambda family: made)})
+    monkeypatch.setattr(backends, "BACKENDS", {"fake": backends.Entry(has_rules, lambda family: made)})
     monkeypatch.setattr(gate, "TIMEOUT", 300)
     return made
 

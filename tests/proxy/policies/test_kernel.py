@@ -6,9 +6,9 @@ import os
 
 import pytest
 
-from minik8s.componentbase.linux import nftables
 from minik8s.proxy.policies import enforcer
-from minik8s.proxy.policies._kernel import NFT_TABLE, nft_rules
+from minik8s.proxy.policies.kernel import NFT_TABLE, nft_rules
+from minik8s.util.linux import nftables
 from tests.proxy.policies.chains import Listed
 from tests.waiting import eventually_async
 
@@ -36,7 +36,7 @@ def test_other_errors_are_raised(monkeypatch, number):
 async def test_enforcer_reports_unreadable_rules_and_goes_on(monkeypatch, caplog):
     fail_with(monkeypatch, errno.EMFILE)
     monkeypatch.setattr(enforcer, "_CHECK_PERIOD", 0.001)
-    monkeypatch.setattr("minik8s.proxy.policies._backends.has_iptables", lambda _: False)
+    monkeypatch.setattr("minik8s.proxy.policies.backends.has_iptables", lambda _: False)
     subject = enforcer.Enforcer(Listed(), "node", backend="nftables")
     subject._has_rules = True
     running = asyncio.create_task(subject.run((), closed=True))

@@ -5,21 +5,21 @@ import sys
 
 import pytest
 
-from minik8s.componentbase.linux.nftcommands import Table, transactions
-from minik8s.proxy.policies import _nftrules
-from minik8s.proxy.policies._dns import QueryFilter
-from minik8s.proxy.policies._interface import Decisions
+from minik8s.proxy.policies import nftrules
+from minik8s.proxy.policies.dns import QueryFilter
+from minik8s.proxy.policies.interface import Decisions
 from minik8s.proxy.policies.selection import PodIsolation
-from tests.componentbase.linux.nft import assert_same_as_nft
+from minik8s.util.linux.nftcommands import Table, transactions
 from tests.proxy.policies.cluster import judged, policy
+from tests.util.linux.nft import assert_same_as_nft
 
 
 def chains(*policies):
-    return _nftrules.chains(Decisions(judged(*policies), "cbr0"), 4, "0")
+    return nftrules.chains(Decisions(judged(*policies), "cbr0"), 4, "0")
 
 
 def texts_of(wanted, present, capacity):
-    packed = transactions(_nftrules.steps(Table(4, "mk8s-policies"), wanted, present), capacity)
+    packed = transactions(nftrules.steps(Table(4, "mk8s-policies"), wanted, present), capacity)
     return ["".join(f"{command.text}\n" for command in commands) for commands in packed]
 
 
@@ -47,7 +47,7 @@ def test_change_leaves_the_chains_of_other_pods_alone():
 
 
 def test_split_change_takes_effect_in_one_transaction():
-    before, after = (_nftrules.chains(crowded(4, port), 4, "0") for port in (80, 81))
+    before, after = (nftrules.chains(crowded(4, port), 4, "0") for port in (80, 81))
     texts = texts_of(after, before, 20_000)
     [switch] = (number for number, text in enumerate(texts) if " hook " in text)
     assert switch > 10
@@ -73,13 +73,13 @@ def test_table_is_the_one_that_nft_would_write(family):
         else None
     )
     decisions = Decisions(dict.fromkeys(addresses, PodIsolation((allowed,), None)), "pod+", dns)
-    steps = _nftrules.steps(Table(family, "mk8s-policies"), _nftrules.chains(decisions, family, "0"), ())
+    steps = nftrules.steps(Table(family, "mk8s-policies"), nftrules.chains(decisions, family, "0"), ())
     assert_same_as_nft([command for step in steps for command in step])
 
 
 WRITER = f"""
 import asyncio, sys
-from minik8s.proxy.policies._nftables import NftablesBackend
+from minik8s.proxy.policies.nftables import NftablesBackend
 from {__name__} import crowded
 
 async def main(family):

@@ -9,10 +9,10 @@ from minik8s.kubeclient import Client, Config
 from minik8s.scheduler.configuration.loader import read
 from minik8s.scheduler.configuration.profiles import merge_for_queue, profiles
 from minik8s.scheduler.devices import Devices
-from minik8s.scheduler.event import ClusterEvent
-from minik8s.scheduler.node import NodeInfo
+from minik8s.scheduler.framework.event import ClusterEvent
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.plugins.dynamic_resources import DynamicResources
-from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.volumes import Storage
 from tests.scheduler.configuration.samples import HEAD
 from tests.scheduler.objects import Cluster, info, node

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from minik8s.apimachinery import resourceclaims
+from minik8s.api import resourceclaims
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Config
 from minik8s.scheduler.devices import Devices

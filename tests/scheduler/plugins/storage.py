@@ -2,7 +2,8 @@
 
 from typing import Any
 
-from minik8s.apimachinery import meta, volumes
+from minik8s.api import volumes
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Config
 from minik8s.scheduler.plugins import default_plugins

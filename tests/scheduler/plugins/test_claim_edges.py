@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.apimachinery import volumes
+from minik8s.api import volumes
 from minik8s.scheduler.plugins import dynamic_resources
 from tests.controllers.persistentvolumes.making import claim, on_host, volume
 from tests.scheduler.objects import info, node

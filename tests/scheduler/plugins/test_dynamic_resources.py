@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.apimachinery import resourceclaims
+from minik8s.api import resourceclaims
 from minik8s.apimachinery.meta import Object
 from tests.scheduler.plugins.devices import DRIVER, DeviceCluster, asks, cel
 

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.scheduler.diagnosis import FitError
-from minik8s.scheduler.pod import PodInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from tests.scheduler.objects import Cluster, info, node, pod
 from tests.scheduler.plugins.affinity import ZONE, expression, name_is, require
 

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.selectors import Selector, from_set
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.plugins.image_locality import normalized_image
-from minik8s.scheduler.pod import PodInfo
 from tests.scheduler.objects import Cluster, info, node
 from tests.scheduler.plugins.affinity import ZONE, expression, require
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.scheduler.event import ClusterEvent
+from minik8s.scheduler.framework.event import ClusterEvent
 from minik8s.scheduler.plugins.resources_fit import NodeResourcesFit, insufficient_resources
 from tests.scheduler.objects import Cluster, info, node
 

@@ -1,6 +1,6 @@
 """The pulled layers that all of a user's clusters share. Containers run on them, so they are in the data directory.
 
-:mod:`minik8s._images.layout` lists the files of the directory, and those of each layer's entry.
+:mod:`minik8s.images.layout` lists the files of the directory, and those of each layer's entry.
 If the user makes ``archives/`` in the cache directory, downloads are kept in it.
 
 A store's ``layers/<name>`` is a symlink to an entry's ``layer``, so the two may be on different file systems. Nobody
@@ -22,11 +22,11 @@ from typing import NamedTuple
 
 import orjson
 
-from minik8s._images import imagecache, layerholds, layout
 from minik8s.apimachinery import quantity
-from minik8s.componentbase.host import diskspace, statefile, trees
-from minik8s.kubelet.cri.native.imagestore import _locks
-from minik8s.kubelet.cri.native.imagestore._seals import Seals
+from minik8s.images import imagecache, layerholds, layout
+from minik8s.kubelet.cri.native.imagestore import locks
+from minik8s.kubelet.cri.native.imagestore.seals import Seals
+from minik8s.util.host import diskspace, statefile, trees
 
 logger = logging.getLogger(__name__)
 
@@ -217,7 +217,7 @@ class LayerCache:
         lock_path = self.lock_path(entry.name)
         lock_path.parent.mkdir(mode=0o700, exist_ok=True)
         try:
-            with _locks.held(lock_path, blocking=False):
+            with locks.held(lock_path, blocking=False):
                 if entry.directory.name in self.needed():
                     return False
                 entry.remove()
@@ -238,7 +238,7 @@ class LayerCache:
             if lock.is_char_device():  # imagecache.create was killed
                 lock.unlink(missing_ok=True)
                 continue
-            with suppress(OSError), _locks.held(lock, blocking=False):  # releasing it removes it
+            with suppress(OSError), locks.held(lock, blocking=False):  # releasing it removes it
                 pass
         for archive in _named(self._archives(), _ARCHIVE):
             with suppress(FileNotFoundError):  # the cache may be cleaned at any moment
@@ -264,6 +264,6 @@ def free_disk(folder: Path, free: int | None) -> int:
     freed = 0
     for cache in existing():
         if diskspace.is_same_disk(cache.directory, folder):
-            with _locks.held_directory(cache.directory):
+            with locks.held_directory(cache.directory):
                 freed += cache.prune() if free is None else cache.trim(sys.maxsize, free=free)
     return freed

@@ -3,8 +3,8 @@
 import argparse
 import sys
 
-from minik8s._images import imagecache
-from minik8s.kubelet.cri.native.imagestore import _migration
+from minik8s.images import imagecache
+from minik8s.kubelet.cri.native.imagestore import migration
 from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, existing, size_limit
 from minik8s.kubelet.cri.shim import private
 
@@ -23,11 +23,11 @@ def _run(verb: str) -> None:
         raise imagecache.CacheError(f"the image cache is turned off: unset {imagecache.VARIABLE}, or name a directory")
     if verb == "prune":
         print(f"freed {_megabytes(sum(cache.prune() for cache in existing()))}")
-        _migration.remove_remains()
+        migration.remove_remains()
         for listing in directory.glob(f"{private.FILE_PREFIX}*"):
             listing.unlink(missing_ok=True)
     elif verb == "migrate":
-        _migration.migrate()
+        migration.migrate()
     elif verb == "trim":
         for cache in existing():
             cache.trim(size_limit())

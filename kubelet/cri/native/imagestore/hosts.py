@@ -15,11 +15,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from minik8s._images.references import Reference
-from minik8s.componentbase.auth import truststore
-from minik8s.kubelet import _nodeview
-from minik8s.kubelet._logins import sources
+from minik8s.images.references import Reference
+from minik8s.kubelet import nodeview
 from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.kubelet.images.logins import sources
+from minik8s.net.tls import truststore
 
 log = logging.getLogger(__name__)
 
@@ -71,7 +71,7 @@ def servers(reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
             folder = Path(os.path.expanduser(root), name)
             try:
                 # Unlike Path.is_dir, this is also false below a directory that is closed to the user.
-                if os.path.isdir(_nodeview.find(folder)) or _nodeview.mounted_files(folder):
+                if os.path.isdir(nodeview.find(folder)) or nodeview.mounted_files(folder):
                     return _read_host_directory(folder, reference)
             except PermissionError as error:
                 log.warning("skipping the registry settings in %s: %s", folder, error)
@@ -81,7 +81,7 @@ def servers(reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
 
 
 def _mounted_authorities() -> list[Path]:
-    return [file for folder in truststore.FOLDERS for file in _nodeview.mounted_files(folder).values()]
+    return [file for folder in truststore.FOLDERS for file in nodeview.mounted_files(folder).values()]
 
 
 def _folders(registry: str) -> Iterator[str]:
@@ -95,7 +95,7 @@ def _folders(registry: str) -> Iterator[str]:
 def _read_host_directory(folder: Path, reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
     """Return the mirrors and the registry's endpoint from ``hosts.toml``, or else from the folder's certificates."""
     try:
-        text = _nodeview.find(folder / "hosts.toml").read_text()
+        text = nodeview.find(folder / "hosts.toml").read_text()
     except FileNotFoundError:
         return [], _certificates(folder, reference)
     try:
@@ -135,7 +135,7 @@ def _endpoint(url: str, table: dict[str, Any], folder: Path, *, mirror: bool) ->
 
 
 def _path(folder: Path, name: str) -> str:
-    return str(_nodeview.find(folder / name))
+    return str(nodeview.find(folder / name))
 
 
 def _as_list(value: Any) -> Any:
@@ -145,7 +145,7 @@ def _as_list(value: Any) -> Any:
 
 def _certificates(folder: Path, reference: Reference) -> Endpoint:
     """Build an endpoint from a Docker-style certificate directory."""
-    files = _nodeview.files(folder)
+    files = nodeview.files(folder)
     authorities = tuple(str(file) for name, file in files.items() if name.endswith(".crt"))
     stems = [name.removesuffix(".cert") for name in files if name.endswith(".cert")]
     client = tuple((_path(folder, f"{stem}.cert"), _path(folder, f"{stem}.key")) for stem in stems)

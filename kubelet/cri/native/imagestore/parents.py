@@ -13,8 +13,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.kubelet.cri.native.imagestore import _deletions
-from minik8s.kubelet.cri.native.imagestore._owners import OWNER_XATTRS
+from minik8s.kubelet.cri.native.imagestore import deletions
+from minik8s.kubelet.cri.native.imagestore.owners import OWNER_XATTRS
 
 _OPAQUE = ("trusted.overlay.opaque", "user.overlay.opaque")
 _NOT_COPIED = ("trusted.", "user.overlay.", "security.selinux")
@@ -75,7 +75,7 @@ def _copies(layers: Sequence[UnpackedLayer], path: str) -> tuple[Path | None, Pa
         if copy and path not in layer.implicit:
             return visible, copy
         is_deleted = path in layer.deleted and not copy
-        if hides_lower or is_deleted or _deletions.is_below(path, layer.deleted):
+        if hides_lower or is_deleted or deletions.is_below(path, layer.deleted):
             break
     return visible, None
 

@@ -15,15 +15,15 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from minik8s._images.manifest import MAX_DOCUMENT, Blob, DigestMismatch, InvalidImage, document
-from minik8s._images.platforms import INDEXES, MANIFESTS
-from minik8s._images.references import DIGEST, Reference
-from minik8s.apimachinery.pullcauses import PullCause
-from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.formats import gostructs
+from minik8s.api.pullcauses import PullCause
+from minik8s.images.manifest import MAX_DOCUMENT, Blob, DigestMismatch, InvalidImage, document
+from minik8s.images.platforms import INDEXES, MANIFESTS
+from minik8s.images.references import DIGEST, Reference
 from minik8s.kubelet.cri.native.imagestore.responses import challenges, explanation, retry_after
 from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images import progress
+from minik8s.util.backoff import Backoff
+from minik8s.util.formats import gostructs
 
 if TYPE_CHECKING:
     import httpx
@@ -78,7 +78,7 @@ class Registry:
     async def __aenter__(self) -> "Registry":
         import httpx  # 60 ms, paid only by nodes that pull
 
-        from minik8s.componentbase.net import egress
+        from minik8s.net import egress
 
         endpoint = self._endpoint
         # As in Docker, a loopback registry may have any certificate, or no TLS at all.
@@ -187,7 +187,7 @@ class Registry:
         """
         import httpx
 
-        from minik8s.componentbase.net import egress
+        from minik8s.net import egress
 
         partial.touch()
         furthest = 0
@@ -265,7 +265,7 @@ class Registry:
         """
         import httpx
 
-        from minik8s.componentbase.net import egress
+        from minik8s.net import egress
 
         # As in containerd, a failing mirror gives way to the next host at once.
         last_host = self._endpoint is None or not self._endpoint.mirror
@@ -436,7 +436,7 @@ def _same_origin(url: "httpx.URL", other: "httpx.URL") -> bool:
 
 
 async def _failure(response: "httpx.Response") -> str:
-    from minik8s.componentbase.net import egress
+    from minik8s.net import egress
 
     url = response.url.copy_with(query=None)  # the query may hold a signature
     wait = f" (Retry-After: {response.headers['retry-after'][:40]})" if "retry-after" in response.headers else ""

@@ -1,9 +1,9 @@
 """Stores the native runtime's images in a directory that the nodes of a machine share.
 
-:mod:`minik8s._images.layout` lists its files. A pulled layer is a symlink to one that the user's clusters share.
+:mod:`minik8s.images.layout` lists its files. A pulled layer is a symlink to one that the user's clusters share.
 
 Writers take ``flock`` locks, so two nodes that pull the same image download it once. A layer is flushed to disk
-before it gets its name (:mod:`._layers`), and the index after that (:mod:`._index`).
+before it gets its name (:mod:`.layers`), and the index after that (:mod:`.index`).
 """
 
 import asyncio
@@ -18,19 +18,19 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from minik8s._images import layerholds, layout, platforms
-from minik8s._images.manifest import check_settings, configuration, manifest
-from minik8s._images.references import Reference, parse
-from minik8s.kubelet.cri.native.imagestore import _mounts
-from minik8s.kubelet.cri.native.imagestore._index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
-from minik8s.kubelet.cri.native.imagestore._layers import HOST_LAYER, LayerStore, layer_name
-from minik8s.kubelet.cri.native.imagestore._locks import locked
-from minik8s.kubelet.cri.native.imagestore._owners import Owners
+from minik8s.images import layerholds, layout, platforms
+from minik8s.images.manifest import check_settings, configuration, manifest
+from minik8s.images.references import Reference, parse
+from minik8s.kubelet.cri.native.imagestore import mounts
+from minik8s.kubelet.cri.native.imagestore.index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
+from minik8s.kubelet.cri.native.imagestore.layers import HOST_LAYER, LayerStore, layer_name
+from minik8s.kubelet.cri.native.imagestore.locks import locked
+from minik8s.kubelet.cri.native.imagestore.owners import Owners
 from minik8s.kubelet.cri.native.imagestore.registry import Registry
 from minik8s.kubelet.criapi import Image, ImageNotFound, RuntimeServiceError
 
 if TYPE_CHECKING:
-    from minik8s._images.archive import Archive
+    from minik8s.images.archive import Archive
     from minik8s.kubelet.cri.native.imagestore.hosts import Endpoint
 
 logger = logging.getLogger(__name__)
@@ -81,7 +81,7 @@ class ImageStore:
         self._used = set[str]()
         self.host_layers = self._root / layout.HOST_LAYERS
         self.layers = self._layers.directory
-        self._mounts = _mounts.Mounts(self._root)
+        self._mounts = mounts.Mounts(self._root)
         self._repairs = repairs
         self._layers.hold()
 
@@ -194,7 +194,7 @@ class ImageStore:
     def _has_lost_layer(self, container: str) -> bool:
         return any(layer.is_lost(self.layers) for layer in self._mounted_by(container))
 
-    def _mounted_by(self, container: str) -> list[_mounts.Mounted]:
+    def _mounted_by(self, container: str) -> list[mounts.Mounted]:
         """Return a container's layers. An earlier release recorded only its images, which may have left the index."""
         if (recorded := self._mounts.read(container)) is not None:
             return recorded
@@ -203,12 +203,12 @@ class ImageStore:
             for image_id in (self._root / layout.IN_USE / container).read_text().split():
                 entry = self._index.entries().get(image_id)
                 names.update(layer_names(entry) if entry else (link.name for link in layerholds.links(self.layers)))
-        return [_mounts.Mounted(name.partition(".")[0]) for name in names]
+        return [mounts.Mounted(name.partition(".")[0]) for name in names]
 
     def _containers(self) -> list[str]:
         return [file.name for file in (self._root / layout.IN_USE).glob("[!.]*")]
 
-    def _mounted(self) -> set[_mounts.Mounted]:
+    def _mounted(self) -> set[mounts.Mounted]:
         return {layer for container in self._containers() for layer in self._mounted_by(container)}
 
     async def _owners(self, entry: Entry) -> Owners:
@@ -248,7 +248,7 @@ class ImageStore:
         image_ids = list(image_ids)
         entries = filter(None, map(self._index.entries().get, image_ids))
         self._mounts.write(container, [self.layers / name for entry in entries for name in layer_names(entry)])
-        _mounts.write_record(directory / container, "\n".join(image_ids).encode())
+        mounts.write_record(directory / container, "\n".join(image_ids).encode())
 
     def unmounted(self, container: str) -> None:
         """Record that a container has exited. It keeps its images, but no longer runs on their layers."""
@@ -306,8 +306,8 @@ class ImageStore:
 
         Raises :class:`ImageNotFound` if the registry lacks it.
         """
-        from minik8s.kubelet._logins import attempts
         from minik8s.kubelet.cri.native.imagestore import hosts
+        from minik8s.kubelet.images.logins import attempts
 
         reference = parse(name)
         mirrors, server = hosts.servers(reference)

@@ -5,7 +5,7 @@ Usage: ``python -I -S unpack.py BLOB DIR DIFF_ID RESERVE [PATH...]``. The zstd l
 It runs as a separate process because the work would block the kubelet's event loop and grow its memory, and because
 it can ``chroot``, so that no path or link in the archive leads out of ``DIR``. Whiteouts (``.wh.NAME``) become
 overlayfs' character device 0:0, and opaque directories get its xattr, if the file system stores those (see
-:mod:`._deletions`). The uncompressed stream must have the digest ``DIFF_ID``. Standard output lists the parent
+:mod:`.deletions`). The uncompressed stream must have the digest ``DIFF_ID``. Standard output lists the parent
 directories that the archive omits, each followed by a NUL (see :mod:`.parents`). containerd's counterpart is
 ``pkg/archive/tar.go``.
 
@@ -32,14 +32,14 @@ if __name__ == "__main__":
     _package.__path__ = [_top, f"{_top}/minik8s"]  # in a wheel, and in a checkout
     sys.modules[_package.__name__] = _package
 
-from minik8s._images.budget import Budget, DiskBudget
-from minik8s._images.streams import Hashing, TarStream, open_stream
-from minik8s._images.tarentries import Member
-from minik8s.kubelet.cri.native.imagestore._deletions import RECORD, REFUSALS, Deletions
+from minik8s.images.budget import Budget, DiskBudget
+from minik8s.images.streams import Hashing, TarStream, open_stream
+from minik8s.images.tarentries import Member
+from minik8s.kubelet.cri.native.imagestore.deletions import RECORD, REFUSALS, Deletions
 
 _XATTR = "SCHILY.xattr."
 _IGNORED = ("trusted.", "user.overlay.")  # xattrs that instruct overlayfs or the administrator's tools
-_OWNER = "user.overlay.mk8s.owner"  # see _owners.py
+_OWNER = "user.overlay.mk8s.owner"  # see owners.py
 _MAX_IMPLICIT = 32 << 20  # bytes of the names of omitted directories
 _MAX_TIME = (1 << 63) // 10**9  # seconds
 _ENTRY_BYTES = 4096  # what an empty file or directory takes of a disk, about

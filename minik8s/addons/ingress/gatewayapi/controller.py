@@ -15,10 +15,10 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.apimachinery.addresspool import AddressPool, Unavailable
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.auth.tlsfiles import TlsFiles
-from minik8s.componentbase.net.listeners import listen
 from minik8s.kubeclient import ApiError, Client, Informer, InformerFactory, TransportError
 from minik8s.kubeclient.informer import split_key, without_managed_fields
+from minik8s.net.listeners import listen
+from minik8s.net.tls.tlsfiles import TlsFiles
 
 log = logging.getLogger(__name__)
 

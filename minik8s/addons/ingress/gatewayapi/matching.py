@@ -11,7 +11,7 @@ from minik8s.addons.ingress.actions import RouteAction
 from minik8s.addons.ingress.heads import Head
 from minik8s.addons.ingress.routes import clean_path, host_name
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import optional
+from minik8s.util import optional
 
 #: The maximum length of a DNS name.
 _MAX_HOST_LENGTH = 253

@@ -12,7 +12,7 @@ from minik8s.addons.ingress.heads import KINDS, Kind
 from minik8s.addons.ingress.routes import Target
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.flags import duration
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 
 _TOKEN = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _DEFAULT_PORTS = {"http": 80, "https": 443}

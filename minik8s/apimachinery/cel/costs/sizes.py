@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from minik8s.apimachinery.cel.schemas import as_resource
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.preemption import checkpoint
+from minik8s.util.preemption import checkpoint
 
 MAX_REQUEST: Final = 3 * 1024 * 1024
 _MAX_STRING_LENGTH: Final = MAX_REQUEST - 2

@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple
 
 from minik8s.apimachinery.cel.environment import Checked
 from minik8s.apimachinery.cel.tree import Node, Reader, fields, parts, read
-from minik8s.apimachinery.protowire import wire
+from minik8s.net.protowire import wire
 
 #: Field numbers of ``cel.expr.CheckedExpr``, ``Reference`` and ``Expr``.
 _REFERENCE_MAP = 2

@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.values import NO_SUCH_OVERLOAD, Duration, UInt, equal, integer, unsigned
-from minik8s.componentbase.preemption import checkpoint, checkpointed
+from minik8s.util.preemption import checkpoint, checkpointed
 
 lists = Library()
 sets = Library()

@@ -24,7 +24,7 @@ from minik8s.apimachinery.cel.values import (
     type_name,
     unsigned,
 )
-from minik8s.componentbase.preemption import checkpointed
+from minik8s.util.preemption import checkpointed
 
 operators = Library()
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
-from minik8s.componentbase import optional
+from minik8s.util import optional
 
 regex = Library()
 

@@ -5,7 +5,7 @@ from typing import Any, Final
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.values import NO_SUCH_OVERLOAD, Duration, Timestamp, UInt, equal
-from minik8s.componentbase.preemption import checkpointed
+from minik8s.util.preemption import checkpointed
 
 sequences = Library()
 

@@ -7,9 +7,9 @@ addresses need filter rules instead (:mod:`.packetfilter`): a route would refuse
 from ipaddress import ip_network
 
 from minik8s.apimachinery.addresses import address
-from minik8s.componentbase.linux.routepolicy import RoutePolicy
-from minik8s.componentbase.linux.rtnetlink import UNICAST, UNREACHABLE, Route, Rtnetlink
-from minik8s.componentbase.net import resolvconf
+from minik8s.net import resolvconf
+from minik8s.util.linux.routepolicy import RoutePolicy
+from minik8s.util.linux.rtnetlink import UNICAST, UNREACHABLE, Route, Rtnetlink
 
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
 #: WireGuard, the host agent and the kubelet have 96 to 98, and each deletes routes of its own that it does not want.

@@ -83,8 +83,8 @@ def is_held(spec: Spec) -> bool:
 def hold(spec: Spec) -> None:
     """Create the gateway's namespace on a joined host, if missing, and route its networks there."""
     from minik8s.cluster.host.networking import ipv6, network
-    from minik8s.componentbase.linux import netns
-    from minik8s.componentbase.linux.rtnetlink import BOOT, LOCAL, Route
+    from minik8s.util.linux import netns
+    from minik8s.util.linux.rtnetlink import BOOT, LOCAL, Route
 
     path = namespace_path(spec)
     link = spec.link(GATEWAY)
@@ -127,7 +127,7 @@ def ensure(spec: Spec) -> None:
 def _ensure(spec: Spec) -> None:
     # Imported late: most supervisors never need these.
     from minik8s.cluster.host.networking import network
-    from minik8s.componentbase.linux.rtnetlink import BOOT, LOCAL, UNREACHABLE, Route
+    from minik8s.util.linux.rtnetlink import BOOT, LOCAL, UNREACHABLE, Route
 
     network.ensure_nodes(spec, [GATEWAY])
     sysctls = dict(_ROUTER)

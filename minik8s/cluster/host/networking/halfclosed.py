@@ -10,8 +10,8 @@ no node, so only the connections that come from a cluster's bridge get that hour
 import contextlib
 from collections.abc import Iterable
 
-from minik8s.componentbase.linux import nftables as nft
-from minik8s.componentbase.linux.nftables import Chain, Nftables
+from minik8s.util.linux import nftables as nft
+from minik8s.util.linux.nftables import Chain, Nftables
 
 _SECONDS = 3600
 _POLICY = "half-closed"

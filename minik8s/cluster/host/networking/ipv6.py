@@ -4,7 +4,7 @@ import contextlib
 from pathlib import Path
 
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.linux import nfttrial, xtables
+from minik8s.util.linux import nfttrial, xtables
 
 _CONF = Path("/proc/sys/net/ipv6/conf")
 

@@ -16,18 +16,20 @@ from ipaddress import ip_address, ip_interface, ip_network
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster import ClusterError, _firewalltables
+from minik8s.cluster import ClusterError
 from minik8s.cluster.host import filesystem
-from minik8s.cluster.host.networking import _podroutes, edge, firewall, halfclosed, ipv6, packetfilter
+from minik8s.cluster.host.firewall import openings, packetfilter
+from minik8s.cluster.host.firewall.tables import are_owned
+from minik8s.cluster.host.networking import edge, halfclosed, ipv6, podroutes
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.spec import SLOTS, Spec
 from minik8s.cluster.state.variants import HostBridge, Kubeadm, Origin
-from minik8s.componentbase.host import programs, roots, system
-from minik8s.componentbase.linux import netns, nftables, nfttrial, xtables
-from minik8s.componentbase.linux.nftables import Nftables
-from minik8s.componentbase.linux.privileges import has_root
-from minik8s.componentbase.linux.routepolicy import LOCAL_TABLE, MAIN_TABLE, RoutePolicy
-from minik8s.componentbase.linux.rtnetlink import BOOT, UNREACHABLE, Link, Route, Rtnetlink
+from minik8s.util.host import programs, roots, system
+from minik8s.util.linux import netns, nftables, nfttrial, xtables
+from minik8s.util.linux.nftables import Nftables
+from minik8s.util.linux.privileges import has_root
+from minik8s.util.linux.routepolicy import LOCAL_TABLE, MAIN_TABLE, RoutePolicy
+from minik8s.util.linux.rtnetlink import BOOT, UNREACHABLE, Link, Route, Rtnetlink
 
 NETNS = Path("/run/netns")
 _RESERVATIONS = Path(origin.SUBNET_RESERVATIONS)
@@ -253,7 +255,7 @@ def ensure(spec: Spec, owner: str) -> None:
         for subnet in _subnets(spec):
             edge.reject_unassigned(netlink, subnet)  # or packets to unused addresses would take the default route
         _ensure_filter(spec, netlink)
-        tables = firewall.allow(spec)  # opens the host's own firewall for the bridge
+        tables = openings.allow(spec)  # opens the host's own firewall for the bridge
     is_suspect = tables or (spec.node_names and diversion(spec, spec.node_address(spec.node_names[0])))
     if is_suspect and (problem := firewall_error(spec, tables)):
         raise ClusterError(problem)
@@ -266,25 +268,25 @@ def restore_filter(spec: Spec, owner: str) -> bool:
         if bridge is None or _is_foreign(bridge, owner):
             return False
         _ensure_filter(spec, netlink)
-        firewall.allow(spec)
+        openings.allow(spec)
     return True
 
 
-def reload_problem(spec: Spec) -> firewall.Problem | None:
+def reload_problem(spec: Spec) -> openings.Problem | None:
     """Return the harm, if any, that a firewall has done by removing the rules of a running cluster."""
     if not isinstance(spec.network, HostBridge) or not spec.node_names or not has_root():
         return None
     fix = f"mk8s up --name {spec.name}"
     with configuring():
-        if not (lost := firewall.losses(spec)):
+        if not (lost := openings.losses(spec)):
             return None
         if problem := _probe(spec, None):
-            return problem if _firewalltables.are_owned(lost) else problem._replace(fix=fix)
-        tables = firewall.losses(spec, [nftables.FORWARD])  # the probe has shown that the other hooks let it pass
-        if not tables or _firewalltables.are_owned(tables):  # `up` could not open those either
+            return problem if are_owned(lost) else problem._replace(fix=fix)
+        tables = openings.losses(spec, [nftables.FORWARD])  # the probe has shown that the other hooks let it pass
+        if not tables or are_owned(tables):  # `up` could not open those either
             return None
     cause = f"the cluster's firewall rules have been removed from table {', '.join(tables)}"
-    return firewall.Problem(f"{cause}, so pods reach nothing outside", fix)
+    return openings.Problem(f"{cause}, so pods reach nothing outside", fix)
 
 
 def _subnets(spec: Spec) -> list[str]:
@@ -302,20 +304,20 @@ def firewall_error(spec: Spec, tables: list[str] | None = None) -> str:
     return str(_probe(spec, tables) or "")
 
 
-def _probe(spec: Spec, tables: list[str] | None) -> firewall.Problem | None:
+def _probe(spec: Spec, tables: list[str] | None) -> openings.Problem | None:
     with configuring() as netlink:
         bridge = netlink.link(spec.bridge)
         has_address = any(str(address.ip) == spec.host_address for _, address in netlink.addresses())
         if not (bridge and bridge.up and has_address):
             cause = f"the bridge {spec.bridge} is down or has lost {spec.host_address}"
-            return firewall.Problem(cause, f"mk8s up --name {spec.name}")
-        if firewall.connects(
+            return openings.Problem(cause, f"mk8s up --name {spec.name}")
+        if openings.connects(
             spec.host_address, str(NETNS / spec.namespace(spec.node_names[0])), spec.port("apiserver-0")
         ):
             return None
         if route := diversion(spec, spec.node_address(spec.node_names[0])):
-            return firewall.Problem(f"the nodes cannot reach the API server, because {route}", _routing_remedy(spec))
-        return firewall.blockage(spec, firewall.active() if tables is None else tables)
+            return openings.Problem(f"the nodes cannot reach the API server, because {route}", _routing_remedy(spec))
+        return openings.blockage(spec, openings.active() if tables is None else tables)
 
 
 def outbound_problem(spec: Spec) -> str:
@@ -477,13 +479,13 @@ def sync_routes(spec: Spec, nodes: list[dict[str, Any]]) -> None:
     ignored.
     """
     with configuring() as netlink:
-        _podroutes.sync(netlink, index_of(netlink, spec.bridge), spec, nodes)
+        podroutes.sync(netlink, index_of(netlink, spec.bridge), spec, nodes)
 
 
 def lacks_routes(spec: Spec, nodes: list[dict[str, Any]]) -> bool:
     """Return whether :func:`sync_routes` has a route to add. Raises ClusterError if the bridge is gone."""
     with configuring() as netlink:
-        return _podroutes.lacks_any(netlink, index_of(netlink, spec.bridge), spec, nodes)
+        return podroutes.lacks_any(netlink, index_of(netlink, spec.bridge), spec, nodes)
 
 
 _PROGRAMS = {4: "iptables", 6: "ip6tables"}
@@ -554,7 +556,7 @@ def remove_node(spec: Spec, node: str, links: dict[str, dict[str, Any]] | None =
 
 
 def _remove_filter(spec: Spec) -> None:
-    firewall.revoke(spec)
+    openings.revoke(spec)
     halfclosed.release(spec.bridge)
     for program in (_PROGRAMS[version] for version in spec.families if spec.iptables):
         lines = []

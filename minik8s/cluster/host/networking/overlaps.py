@@ -8,10 +8,10 @@ from minik8s.cluster.host.networking import ipv6, network
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Compose
-from minik8s.componentbase.host import system
-from minik8s.componentbase.linux import netns
-from minik8s.componentbase.linux.rtnetlink import LOCAL, UNICAST, Route
-from minik8s.componentbase.net import resolvconf
+from minik8s.net import resolvconf
+from minik8s.util.host import system
+from minik8s.util.linux import netns
+from minik8s.util.linux.rtnetlink import LOCAL, UNICAST, Route
 
 #: The protocol numbers of the routes that WireGuard, the host agent and the kubelet add.
 _CLUSTER_PROTOCOLS = (96, 97, 98)

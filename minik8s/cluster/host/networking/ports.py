@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from minik8s.componentbase.host import system
+from minik8s.util.host import system
 
 #: Columns of ``/proc/net/tcp``, and the state of a listening socket there.
 _LOCAL_ADDRESS = 1

@@ -3,10 +3,10 @@
 import shutil
 from pathlib import Path
 
-from minik8s._proxymodes import NFTABLES, Mode
-from minik8s.componentbase.host import programs
-from minik8s.componentbase.linux import nfttrial
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.api.proxymodes import NFTABLES, Mode
+from minik8s.util.host import programs
+from minik8s.util.linux import nfttrial
+from minik8s.util.linux.privileges import has_root
 
 _MODULES = Path("/sys/module")
 

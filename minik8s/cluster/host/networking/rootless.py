@@ -35,9 +35,9 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Kubeadm
-from minik8s.componentbase.linux import netns, syscalls
-from minik8s.componentbase.linux import nftables as nft
-from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
+from minik8s.util.linux import netns, syscalls
+from minik8s.util.linux import nftables as nft
+from minik8s.util.linux.rtnetlink import BOOT, Route, Rtnetlink
 
 _LOOPBACK_CHAIN = "MK8S-LOOPBACK"
 #: Exempts the cluster's own address ranges from the relay.

@@ -5,14 +5,14 @@ import contextlib
 import os
 from pathlib import Path
 
-from minik8s._images import imagecache, layerholds, layout
-from minik8s.cluster.operations._podowners import with_pod_owners
+from minik8s.cluster.operations.podowners import with_pod_owners
 from minik8s.cluster.providers.registry import provider_for
 from minik8s.cluster.providers.usage import Kind, Use
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Rootless
-from minik8s.componentbase.host import diskspace, du
+from minik8s.images import imagecache, layerholds, layout
+from minik8s.util.host import diskspace, du
 
 
 def measure(home: Home, spec: Spec) -> list[Use]:

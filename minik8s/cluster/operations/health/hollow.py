@@ -1,6 +1,6 @@
 """The last stage of ``mk8s up`` in a cluster with hollow nodes: wait for them, and delete those no longer wanted."""
 
-from minik8s.apimachinery import hollow
+from minik8s.api import hollow
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.planning.hollow import LEASE_SECONDS, is_tainted, lease_seconds
 from minik8s.cluster.planning.parts import Plan
@@ -8,8 +8,8 @@ from minik8s.cluster.processes.health import HealthClient
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client
+from minik8s.util import wait
 
 _POLL_SECONDS = 0.2
 _REQUEST_TIMEOUT = 60.0

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from minik8s.cluster.providers.interface import Data, Diagnosis, Handle, Logs
-from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 
 #: The values of ``Lockout.source``.
 STORE = "store"

@@ -7,14 +7,14 @@ import time
 from collections.abc import Awaitable, Callable, Container
 from typing import Any
 
-from minik8s.apimachinery.hollow import LABEL
+from minik8s.api.hollow import LABEL
 from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.host import remedies
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.operations.health import _crashes
-from minik8s.cluster.operations.health._storewatch import StoreWatch
+from minik8s.cluster.operations.health import crashes
 from minik8s.cluster.operations.health.startwatch import StartWatch, race
+from minik8s.cluster.operations.health.storewatch import StoreWatch
 from minik8s.cluster.planning.parts import Plan, Process
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import control
@@ -27,8 +27,8 @@ from minik8s.cluster.state import failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged
-from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory, TransportError
+from minik8s.util import wait
 
 #: A process that is restarted this often while ``up`` waits will not recover by itself.
 MAX_RESTARTS = 3
@@ -246,7 +246,7 @@ async def _fail_on_crash_loop(home: Home, plan_: Plan, store: StoreWatch) -> Non
 def crash_loop(home: Home, name: str, last_exit: str) -> ClusterError:
     """Return the error for one of the supervisor's processes that keeps exiting."""
     tail = failure.log_tail(home, name)
-    advice = _crashes.advice(provider_of(home), name, tail.splitlines()[-1])
+    advice = crashes.advice(provider_of(home), name, tail.splitlines()[-1])
     return ClusterError(
         f"{name} keeps crashing (it {last_exit}); its log, {home.log(name)}, ends with:\n{tail}\n{advice}"
     )

@@ -3,7 +3,7 @@
 from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control, loadedcode
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.host import installation
+from minik8s.util.host import installation
 
 _TIMEOUT = 2.0
 

@@ -12,12 +12,12 @@ from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
-from minik8s.cluster.operations.health import _crashes, lockouts
+from minik8s.cluster.operations.health import crashes, lockouts
 from minik8s.cluster.operations.health.lockouts import Lockout, last_lines
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN, Data, Diagnosis, Handle
-from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 
 #: Seconds before the first look at a start, and between two.
 INTERVAL = 4.0
@@ -154,7 +154,7 @@ class StartWatch:
             return damage
         lines = last_lines(self._provider, component, _LOG_LINES) or ["(nothing)"]
         log = "".join(f"\n  {line}" for line in lines)
-        advice = _crashes.advice(self._provider, component, lines[-1])
+        advice = crashes.advice(self._provider, component, lines[-1])
         return f"{component} keeps crashing; its log ends with:{log}\n{advice}"
 
     def _damage(self) -> str:

@@ -4,14 +4,14 @@ import asyncio
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from minik8s.apimachinery import hollow
+from minik8s.api import hollow
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.machines import adoption, storepeers
-from minik8s.cluster.operations import _machines, faults
-from minik8s.cluster.operations._workflow import journal
-from minik8s.cluster.operations.health import _addons, _crashes, lockouts, stalecode
+from minik8s.cluster.operations import faults, machines
+from minik8s.cluster.operations.health import addons, crashes, lockouts, stalecode
 from minik8s.cluster.operations.health.readiness import is_ready
+from minik8s.cluster.operations.workflow import journal
 from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
 from minik8s.cluster.planning.machine import name as machine_name
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
@@ -23,11 +23,11 @@ from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
 from minik8s.cluster.state.variants import Bridged
-from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.util.linux.privileges import has_root
 
 if TYPE_CHECKING:
-    from minik8s.cluster.operations._machines import Machine
+    from minik8s.cluster.operations.machines import Machine
 
 _TIMEOUT = 10.0
 #: Seconds within which a process with a bad flag exits.
@@ -156,7 +156,7 @@ def _crash_loops(provider: Diagnosis, report: Status) -> list[str]:
         if is_crashing and row.health != "ok":
             for line in lockouts.last_lines(provider, row.name, 1):
                 cause = f"{row.name} has exited {row.restarts} times; its log ends with: {line}"
-                problems.append(f"{cause}\n  {_crashes.advice(provider, row.name, line)}")
+                problems.append(f"{cause}\n  {crashes.advice(provider, row.name, line)}")
     return problems
 
 
@@ -168,14 +168,14 @@ async def _add_machines(report: Status, home: Home, spec: Spec) -> None:
     nodes = [(node.name, node.address, node.ready) for node in report.nodes]
     try:
         async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-status", timeout=_TIMEOUT) as client:
-            report.machines, report.spare_control_planes = await _machines.survey(home, spec, client, nodes)
-            report.problems += await _machines.clock_problems(spec, client)
+            report.machines, report.spare_control_planes = await machines.survey(home, spec, client, nodes)
+            report.problems += await machines.clock_problems(spec, client)
             if spec.role.runs_control_plane:
                 report.problems += await adoption.refusals(client)
     except (ApiError, TransportError) as error:
         report.problems.append(f"cannot list the machines: {str(error) or type(error).__name__}")
     for machine in report.machines:
-        if machine.role == _machines.CONTROL_PLANE and not machine.ready:
+        if machine.role == machines.CONTROL_PLANE and not machine.ready:
             report.problems.append(_unready_control_plane(machine, report, spec))
 
 
@@ -184,7 +184,7 @@ def _unready_control_plane(plane: "Machine", report: Status, spec: Spec) -> str:
     problem = f"control plane {plane.name} is not ready"
     if is_control_plane(spec) and plane.name == machine_name(spec):
         return f"{problem}: it is this machine, whose API server fails at {plane.address}"
-    if _machines.UP in plane.members.values():
+    if machines.UP in plane.members.values():
         return f"{problem}, but its store member answers: run mk8s status there"
     if any(node.ready and node.name in plane.nodes for node in report.nodes):
         return f"{problem}, but its node is still Ready: run mk8s status there"
@@ -243,7 +243,7 @@ async def _nodes(provider: Handle, report: Status) -> list[NodeRow]:
             async with asyncio.timeout(_TIMEOUT):
                 node_list = await client.resource("v1", "nodes").list()
                 if is_control_plane(spec):
-                    report.problems += await _addons.problems(spec, client)
+                    report.problems += await addons.problems(spec, client)
     except (ApiError, TransportError, TimeoutError) as error:
         from minik8s.cluster.certs import validity  # slow to import
 

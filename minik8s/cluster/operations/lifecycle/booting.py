@@ -10,8 +10,8 @@ from collections.abc import Callable
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.operations._workflow.runner import Phase, Undo
-from minik8s.cluster.operations.lifecycle import _site, up
+from minik8s.cluster.operations.lifecycle import site, up
+from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.processes import boot, control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_for
@@ -19,7 +19,7 @@ from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Creator, ExternalStore
-from minik8s.componentbase import wait
+from minik8s.util import wait
 
 _POLL_SECONDS = 1.0
 
@@ -35,7 +35,7 @@ def prepare(
     if not provider_for(home, spec).is_beside_data:  # its containers have their engine's clock and network
         return
     try:
-        _site.run(_boot_unit(home, progress), home, progress, dry_run=dry_run)
+        site.run(_boot_unit(home, progress), home, progress, dry_run=dry_run)
     except (ClusterError, OSError) as error:
         progress.note(f"{boot.unit(home)} is not up to date: {error}")
     if dry_run:
@@ -78,19 +78,19 @@ def _await_machines(home: Home, spec: Spec, progress: Progress, timeout: float |
     """If other machines are missing, start this one's processes, which the others may need, and wait."""
     import asyncio
 
-    from minik8s.cluster.operations import _machines
+    from minik8s.cluster.operations import machines
 
     def awaited() -> str:
         with failure.exclusively(home, progress.note):
             if not control.supervisor_alive(home) and not control.guard_alive(home):
                 raise ClusterError(f"cluster {home.name} was stopped while it waited for other machines")
-        return asyncio.run(_machines.awaited(home, Spec.load(home)))
+        return asyncio.run(machines.awaited(home, Spec.load(home)))
 
-    if not asyncio.run(_machines.awaited(home, spec)):
+    if not asyncio.run(machines.awaited(home, spec)):
         return
     with failure.exclusively(home, progress.note):
         spec = Spec.load(home)
-        _site.run(_site.claim(home, spec, progress), home, progress)
+        site.run(site.claim(home, spec, progress), home, progress)
         up.start(up.UpOptions(home.name), home, spec, progress, network.netns_error())
         ports.release()
     try:

@@ -15,8 +15,8 @@ from minik8s.cluster.providers import placement
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.spec import RUNTIMES, Spec
 from minik8s.cluster.state.variants import Bridged, ExternalStore, Joined, Worker, best_network
-from minik8s.componentbase.host import system
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.util.host import system
+from minik8s.util.linux.privileges import has_root
 
 
 def desired_spec(name: str, options: UpOptions, stored: Spec | None, netns_error: str) -> Spec:

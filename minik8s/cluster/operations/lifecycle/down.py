@@ -6,15 +6,14 @@ import shlex
 from functools import partial
 from pathlib import Path
 
-from minik8s._images import imagecache, layerholds, layout
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations import faults
-from minik8s.cluster.operations._podowners import with_pod_owners
-from minik8s.cluster.operations._workflow import journal, runner
 from minik8s.cluster.operations.lifecycle import orphans
+from minik8s.cluster.operations.podowners import with_pod_owners
 from minik8s.cluster.operations.store.datadirs import put_aside
+from minik8s.cluster.operations.workflow import journal, runner
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement, registry, teardown
@@ -25,8 +24,9 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, ExternalStore, HostBridge, Rootless
-from minik8s.componentbase.host import roots, statefile, system, trees
-from minik8s.componentbase.linux import syscalls
+from minik8s.images import imagecache, layerholds, layout
+from minik8s.util.host import roots, statefile, system, trees
+from minik8s.util.linux import syscalls
 
 GRACE_PERIOD = WHOLE_GRACE_PERIOD
 

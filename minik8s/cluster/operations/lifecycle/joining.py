@@ -19,15 +19,15 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.machines import bootstrap, discovery, routing, store, storepeers
-from minik8s.cluster.operations._phases import verify
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import JOIN, Journal
-from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.health.readiness import all_healthy, describe_unhealthy, is_ready
 from minik8s.cluster.operations.lifecycle import down, relocation
-from minik8s.cluster.operations.lifecycle._joinedlaunch import Actions
+from minik8s.cluster.operations.lifecycle.joinedlaunch import Actions
 from minik8s.cluster.operations.nodes import settingssync
+from minik8s.cluster.operations.phases import verify
 from minik8s.cluster.operations.store import datadirs, rejoin
+from minik8s.cluster.operations.workflow import runner
+from minik8s.cluster.operations.workflow.journal import JOIN, Journal
+from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.planning import apibalancer, joined, machine
 from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.cluster.progress import Progress
@@ -35,9 +35,9 @@ from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import statefile, system
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.util import wait
+from minik8s.util.host import statefile, system
 
 _RESERVED_NAMES = re.compile(r"node-\d+")
 #: The journal's fact that a control plane has yet to get the new keys, even if it trusts the new CA by now.

@@ -16,7 +16,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home, flock, root
-from minik8s.componentbase.host import statefile
+from minik8s.util.host import statefile
 
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 #: ``system:node:NAME-control-plane2`` has to fit the 64 characters of a common name in a certificate.

@@ -19,7 +19,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, Kubeadm, Rootless
-from minik8s.componentbase.net import resolvconf
+from minik8s.net import resolvconf
 
 _LOOPBACK_URL = re.compile(r"(\w+://)?(.*@)?(localhost|127\.[\d.]+|\[::1\])(:|/|$)")
 _MACHINES_DIRECTORIES = ("/etc/", "/usr/", "/lib/", "/bin/", "/sbin/")

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from minik8s.cluster import ClusterError, unsupported
 from minik8s.cluster.host.networking import ports, proxymode
+from minik8s.cluster.operations.images import catalog
 from minik8s.cluster.operations.lifecycle import flags
 from minik8s.cluster.operations.lifecycle.up import Result, UpOptions, up
-from minik8s.cluster.operations.nodes import images
 from minik8s.cluster.planning.config import loader, nodes, podnetwork, settings
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.planning.upstream.selection import CONTROL_PLANE
@@ -21,7 +21,7 @@ from minik8s.cluster.state.config import ClusterConfig, PortMapping
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
-from minik8s.componentbase.host import system
+from minik8s.util.host import system
 
 _FIRST_FREE_PORT = 20500
 _MAX_MEMBERS = 7
@@ -48,7 +48,7 @@ class ClusterConfigFile:
             upstream = dict.fromkeys(CONTROL_PLANE, version) | upstream
         flags.check(self._config, self.notes, upstream)
         unsupported.refuse(self.notes)
-        files = [("images", image) for image in self._config.images if images.can_only_be_a_file(image)]
+        files = [("images", image) for image in self._config.images if catalog.can_only_be_a_file(image)]
         files += [("manifests", manifest) for manifest in self._config.manifests if "://" not in manifest]
         missing = [f"{file}: {field}: {name}: there is no such file" for field, name in files if self._is_missing(name)]
         if missing:
@@ -150,7 +150,7 @@ class ClusterConfigFile:
 
     def _load_images(self, home: Home, progress: Progress) -> None:
         for image in self._config.images:
-            if images.load(home, self._resolve(image)):
+            if catalog.load(home, self._resolve(image)):
                 raise ClusterError(f"image {image} could not be loaded; the cluster is up")
         if count := len(self._config.images):
             progress.done("the image is loaded" if count == 1 else f"{count} images are loaded")

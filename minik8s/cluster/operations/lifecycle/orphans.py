@@ -17,8 +17,8 @@ from minik8s.cluster.state import origin, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES, Spec
 from minik8s.cluster.state.variants import Bridged, HostBridge, SharedNetwork
-from minik8s.componentbase.host import roots, system
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.util.host import roots, system
+from minik8s.util.linux.privileges import has_root
 
 _DELETED_LOG = re.compile(r"(?P<directory>/.*)/logs/(?P<process>[^/]+)\.log \(deleted\)", re.DOTALL)
 

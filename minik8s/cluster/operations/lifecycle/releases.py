@@ -16,7 +16,7 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import flock
-from minik8s.componentbase.host import programs, statefile, system
+from minik8s.util.host import programs, statefile, system
 
 if TYPE_CHECKING:
     import httpx
@@ -136,7 +136,7 @@ def _first_word(version: str, path: str) -> str:
 def _get(version: str, path: str) -> "Iterator[httpx.Response]":
     import httpx  # a start from the cache does not need this import
 
-    from minik8s.componentbase.net import egress
+    from minik8s.net import egress
 
     url = f"{(os.environ.get(_MIRROR) or _SITE).rstrip('/')}/{path}"
     without_login = re.sub(r"//[^/]*@", "//", url)

@@ -19,7 +19,7 @@ from minik8s.cluster.state.config import PortMapping
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
-from minik8s.componentbase.host import programs, statefile, trees
+from minik8s.util.host import programs, statefile, trees
 
 _COPYING = ".copying"
 #: The records of running containers: their pids, network attachments and sockets.
@@ -88,7 +88,7 @@ def _claim(
 
 
 def _refuse_second_writers(home: Home, spec: Spec, former: str) -> None:
-    from minik8s.cluster.operations._rewrites import sharedvolumes
+    from minik8s.cluster.operations.rewrites import sharedvolumes
     from minik8s.cluster.operations.store import datadirs
 
     for member in store_members(home).values():
@@ -155,7 +155,7 @@ def update_store(home: Home, spec: Spec, progress: Progress) -> None:
 
 
 def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
-    from minik8s.cluster.operations._rewrites import localize
+    from minik8s.cluster.operations.rewrites import localize
     from minik8s.cluster.operations.store import datadirs, repair
 
     if not any(inventory.has_store_data(member.directory) for member in store_members(home).values()):
@@ -190,7 +190,7 @@ def _forget_processes(home: Home) -> None:
 
 
 def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy: bool, has_machines: bool) -> None:
-    from minik8s.cluster.operations._rewrites import userfiles
+    from minik8s.cluster.operations.rewrites import userfiles
     from minik8s.cluster.operations.store import rejoin
 
     userfiles.relocate(spec, home, former, progress, is_copy=is_copy)

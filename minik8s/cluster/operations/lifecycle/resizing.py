@@ -9,12 +9,12 @@ from typing import Any, TypeVar
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import replicas, verify
-from minik8s.cluster.operations._workflow import baselines, runner
-from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import restarting, up
 from minik8s.cluster.operations.nodes import membership, nodedata
+from minik8s.cluster.operations.phases import replicas, verify
+from minik8s.cluster.operations.workflow import baselines, runner
+from minik8s.cluster.operations.workflow.journal import Journal
+from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Components
 from minik8s.cluster.providers.registry import provider_of

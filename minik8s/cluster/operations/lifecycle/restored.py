@@ -14,16 +14,16 @@ import orjson
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import replicas, verify
-from minik8s.cluster.operations._phases.firstsync import Restarts
-from minik8s.cluster.operations._rewrites import localize
-from minik8s.cluster.operations._workflow import baselines
-from minik8s.cluster.operations._workflow.runner import Phase, Undo
+from minik8s.cluster.operations.phases import replicas, verify
+from minik8s.cluster.operations.phases.firstsync import Restarts
+from minik8s.cluster.operations.rewrites import localize
+from minik8s.cluster.operations.workflow import baselines
+from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import statefile
+from minik8s.util.host import statefile
 
 _CONTROLLERS = tuple(
     f"/registry/{name}/" for name in ("deployments", "replicasets", "statefulsets", "daemonsets", "controllers")

@@ -26,7 +26,7 @@ from minik8s.cluster.processes.control import environment
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.environment import naming
 from minik8s.cluster.state.home import Home, root
-from minik8s.componentbase.host import roots, trees
+from minik8s.util.host import roots, trees
 
 if TYPE_CHECKING:
     from minik8s.cluster.operations.lifecycle.up import Result, UpOptions

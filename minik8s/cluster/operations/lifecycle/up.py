@@ -1,18 +1,18 @@
 """``mk8s up``: creates, resumes, grows or reconfigures a cluster, and waits until it is usable.
 
-:func:`_run` lists the phases. :mod:`._placement` chooses where they run, and :mod:`._extras` those that only some
+:func:`_run` lists the phases. :mod:`.placement` chooses where they run, and :mod:`.extras` those that only some
 clusters have. A ``Provider`` lists those of the launch, and runs the cluster's processes.
 """
 
 from dataclasses import dataclass, replace
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases.start import Start
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import UP_PART, journal_of_up, journal_of_up_part, supersede
-from minik8s.cluster.operations._workflow.runner import Phase
-from minik8s.cluster.operations.lifecycle import _extras, _placement, _site
+from minik8s.cluster.operations.lifecycle import extras, placement, site
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
+from minik8s.cluster.operations.phases.start import Start
+from minik8s.cluster.operations.workflow import runner
+from minik8s.cluster.operations.workflow.journal import UP_PART, journal_of_up, journal_of_up_part, supersede
+from minik8s.cluster.operations.workflow.runner import Phase
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
@@ -58,8 +58,8 @@ def _converge(options: UpOptions, home: Home, stored: Spec | None, progress: Pro
     elif home.exists() and not home.spec_file.exists() and not options.dry_run:
         stored.save(home)
         progress.done(f"restored {home.spec_file} from its spare copy")
-    result = _placement.place(options, home, stored, progress, _run)
-    _site.run(_extras.after_restore(home, progress), home, progress, dry_run=options.dry_run)
+    result = placement.place(options, home, stored, progress, _run)
+    site.run(extras.after_restore(home, progress), home, progress, dry_run=options.dry_run)
     return result
 
 
@@ -79,13 +79,13 @@ def _refuse_defaults_over_data(options: UpOptions, home: Home) -> None:
 def _run(startup: Startup) -> Result:
     journal = journal_of_up(startup.home)
     provider = registry.provider_to_start(startup)
-    start = _extras.start_of(provider, startup)
-    settings = _extras.settings(provider, start, journal)
-    sharing = _extras.sharing(start, journal)
+    start = extras.start_of(provider, startup)
+    settings = extras.settings(provider, start, journal)
+    sharing = extras.sharing(start, journal)
     checks = [*start.checks, *sharing.checks, *settings.checks]
     phases = [
         *settings.before_launch,
-        *_extras.repairs(start),
+        *extras.repairs(start),
         *_guarded_launch(start),
         *sharing.after_launch,
         *settings.after_launch,
@@ -101,13 +101,13 @@ def _run(startup: Startup) -> Result:
 
 
 def _guarded_launch(start: Start) -> list[Phase]:
-    """Return the phases of the launch. After a failure from there on, :mod:`._aftermath` sees to the cluster."""
+    """Return the phases of the launch. After a failure from there on, :mod:`.aftermath` sees to the cluster."""
     first, *others = start.launch
 
     def recover(error: BaseException) -> str:
-        from minik8s.cluster.operations.lifecycle import _aftermath
+        from minik8s.cluster.operations.lifecycle import aftermath
 
-        return _aftermath.recover(start, error)
+        return aftermath.recover(start, error)
 
     return [replace(first, recover=recover), *others]
 
@@ -132,8 +132,8 @@ def start(
     """
     spec = desired_spec(home.name, options, stored, netns_error)
     startup = Startup(options, home, progress, spec, stored, netns_error)
-    begun = _extras.start_of(registry.provider_for(home, spec), startup)
-    phases = [*_extras.repairs(begun), *begun.launch]
+    begun = extras.start_of(registry.provider_for(home, spec), startup)
+    phases = [*extras.repairs(begun), *begun.launch]
     listing = Progress(quiet=True) if options.dry_run else progress
     runner.run(phases, journal_of_up_part(home), listing, dry_run=options.dry_run, checks=begun.checks, is_part=True)
     return spec, startup.plan, startup.running_components

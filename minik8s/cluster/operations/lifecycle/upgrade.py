@@ -11,17 +11,16 @@ import signal
 from collections.abc import Iterator
 from functools import partial
 
-from minik8s._images import imagecache
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _layermigration
-from minik8s.cluster.operations._phases import reconfiguration, verify
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import UPGRADE, Journal
-from minik8s.cluster.operations._workflow.runner import Phase
-from minik8s.cluster.operations.lifecycle import _placement
+from minik8s.cluster.operations import layermigration
+from minik8s.cluster.operations.lifecycle import placement
 from minik8s.cluster.operations.lifecycle.up import UpOptions, start
 from minik8s.cluster.operations.nodes import settingssync
+from minik8s.cluster.operations.phases import reconfiguration, verify
+from minik8s.cluster.operations.workflow import runner
+from minik8s.cluster.operations.workflow.journal import UPGRADE, Journal
+from minik8s.cluster.operations.workflow.runner import Phase
 from minik8s.cluster.processes import boot
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Data, Handle, Lifecycle
@@ -30,6 +29,7 @@ from minik8s.cluster.state import disk, failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import JoinedControlPlane, Kubeadm, Origin
+from minik8s.images import imagecache
 
 
 def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = False, verifies: bool = True) -> None:
@@ -62,7 +62,7 @@ def _preparation(provider: Lifecycle, journal: Journal, progress: Progress) -> P
     home = provider.home
     spec = provider.spec
     if edits := provider.edits(journal.facts, progress):
-        from minik8s.cluster.operations._phases import editedflags  # slow to import
+        from minik8s.cluster.operations.phases import editedflags  # slow to import
 
         return editedflags.for_upgrade(provider, edits, progress)
 
@@ -75,7 +75,7 @@ def _preparation(provider: Lifecycle, journal: Journal, progress: Progress) -> P
                 kill_supervisor(home)
             start(options, home, spec, quiet, netns_error)
 
-        _placement.with_network_rights(home, spec, None, work)
+        placement.with_network_rights(home, spec, None, work)
 
     def check() -> None:
         reconfiguration.Change(copy.deepcopy(spec), spec, journal, progress, is_requested=False).check()
@@ -97,7 +97,7 @@ def _follow_ups(provider: Data, progress: Progress) -> Iterator[Phase]:
     if provider.is_beside_data and imagecache.needs_migration():
         # After the kubelets, which mount the new place on nodes that have their own file system.
         migrate = partial(
-            _placement.with_network_rights, home, spec, None, lambda _: _layermigration.run_if_needed(progress)
+            placement.with_network_rights, home, spec, None, lambda _: layermigration.run_if_needed(progress)
         )
         yield Phase("layers", "check the pulled layers, and move them to the data directory", migrate)
     if boot.BOOTED.is_dir() and boot.unit(home).exists():

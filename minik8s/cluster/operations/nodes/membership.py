@@ -5,11 +5,12 @@ import contextlib
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Any
 
-from minik8s.apimachinery import hollow, meta
+from minik8s.api import hollow
+from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.machines import controlplanes, store, storepeers
-from minik8s.cluster.operations._machines import is_serving
+from minik8s.cluster.operations.machines import is_serving
 from minik8s.cluster.planning import machine
 from minik8s.cluster.processes import control
 from minik8s.cluster.providers.registry import provider_of

@@ -14,14 +14,14 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.machines import adoption, sharedsettings, tokens
 from minik8s.cluster.machines.sharedsettings import Shared, StoreUnavailable
-from minik8s.cluster.operations import _machines
+from minik8s.cluster.operations import machines
 from minik8s.cluster.planning import machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, Standalone
-from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.util import wait
 
 _CONNECT_TIMEOUT = 2.0
 _REQUEST_TIMEOUT = 10.0
@@ -169,7 +169,7 @@ class _Rollout:
             return True
         # A control plane that restarts with the new settings is silent too, but holds this lock.
         async with sharedsettings.restart_lock(self._spec, self._home) as is_acquired:
-            return is_acquired and not await _machines.is_serving(self._client, report.plane)
+            return is_acquired and not await machines.is_serving(self._client, report.plane)
 
 
 # -- an external etcd --

@@ -4,20 +4,20 @@
     if report.failure:
         raise ClusterError(str(report.failure))
 
-The steps of :mod:`._steps` run in order, in a namespace of their own (:mod:`._session`), until one fails. A step that
+The steps of :mod:`.steps` run in order, in a namespace of their own (:mod:`.session`), until one fails. A step that
 the cluster lacks the feature for, or that admission refuses, is skipped with the reason: it never counts as passed.
-The pods (:mod:`._objects`) run ``mk8s.local/host``, so nothing is downloaded.
+The pods (:mod:`.objects`) run ``mk8s.local/host``, so nothing is downloaded.
 """
 
 import asyncio
 from collections.abc import Callable, Collection
 
-from minik8s.cluster.operations.probe import _steps
-from minik8s.cluster.operations.probe._results import Failed, Outcome, Report, Result, Skipped
-from minik8s.cluster.operations.probe._session import REQUEST_ERRORS, Session, describe
+from minik8s.cluster.operations.probe import steps
+from minik8s.cluster.operations.probe.results import Failed, Outcome, Report, Result, Skipped
+from minik8s.cluster.operations.probe.session import REQUEST_ERRORS, Session, describe
 from minik8s.cluster.providers.interface import RUNNING, Components
-from minik8s.componentbase.auth.kubeconfigfile import ConfigError
 from minik8s.kubeclient import Client, Config
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 
 __all__ = ["Outcome", "Report", "Result", "run", "run_async"]
 
@@ -61,12 +61,12 @@ async def run_async(
     try:
         config = Config.load(str(provider.kubeconfig))
     except ConfigError as error:
-        record(Result(_steps.STEPS[0].name, Outcome.FAILED, str(error)))
+        record(Result(steps.STEPS[0].name, Outcome.FAILED, str(error)))
         return report
     async with Client(config, user_agent="mk8s-doctor", timeout=timeout) as client:
         session = Session(provider, client, timeout, nodes, outside_names=outside_names)
         try:
-            for step in _steps.STEPS if session.spec.role.runs_control_plane else _steps.WORKER_STEPS:
+            for step in steps.STEPS if session.spec.role.runs_control_plane else steps.WORKER_STEPS:
                 record(await _attempt(step, session, report))
                 if report.failure:
                     break
@@ -75,7 +75,7 @@ async def run_async(
     return report
 
 
-async def _attempt(step: _steps.Step, session: Session, report: Report) -> Result:
+async def _attempt(step: steps.Step, session: Session, report: Report) -> Result:
     passed = {result.step for result in report.results if result.outcome is Outcome.PASSED}
     if step.needs and step.needs not in passed:
         return Result(step.name, Outcome.SKIPPED, f'it needs the step "{step.needs}"')

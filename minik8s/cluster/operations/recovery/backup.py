@@ -20,19 +20,18 @@ from typing import Any
 
 import orjson
 
-from minik8s._images import layout
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.machines import sharedsettings, storepeers
-from minik8s.cluster.operations._podowners import with_pod_owners
-from minik8s.cluster.operations._rewrites import localize, sharedvolumes, userfiles
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import RESTORE_BACKUP, Journal
-from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import down, restarting, restored
-from minik8s.cluster.operations.recovery import _archive, _volumerestore, freezing
+from minik8s.cluster.operations.podowners import with_pod_owners
+from minik8s.cluster.operations.recovery import archive, freezing, volumerestore
+from minik8s.cluster.operations.rewrites import localize, sharedvolumes, userfiles
 from minik8s.cluster.operations.store import datadirs, livestore, rejoin, repair
+from minik8s.cluster.operations.workflow import runner
+from minik8s.cluster.operations.workflow.journal import RESTORE_BACKUP, Journal
+from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.planning import apibalancer, flagfiles
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
@@ -43,8 +42,9 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind, classify
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, HostBridge, Rootless
-from minik8s.componentbase.host import statefile
-from minik8s.componentbase.linux.privileges import has_root
+from minik8s.images import layout
+from minik8s.util.host import statefile
+from minik8s.util.linux.privileges import has_root
 
 #: Format 1 has neither devices nor the files that flags name.
 _FORMAT = 2
@@ -102,23 +102,23 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
         (scratch / home.spec_file.name).write_bytes(orjson.dumps(spec.as_dict()))
         added |= {name: scratch / name for name in (home.spec_file.name, _STORE)}
         left_out = _left_out(contents, home, progress) | {_HEADER, *added} | _store_files(home)
-        with statefile.writing(file) as output, tarfile.open(fileobj=output, mode="w:gz", compresslevel=1) as archive:
-            _archive.add(archive, scratch / _HEADER, _HEADER)
+        with statefile.writing(file) as output, tarfile.open(fileobj=output, mode="w:gz", compresslevel=1) as tar:
+            archive.add(tar, scratch / _HEADER, _HEADER)
             with _volumes_unchanged(home, progress):
                 _save_store(provider_of(home), scratch / _STORE)
-                _add_trees(archive, home, sorted(os.listdir(home.path)), left_out | {layout.CLUSTER_STORE})
+                _add_trees(tar, home, sorted(os.listdir(home.path)), left_out | {layout.CLUSTER_STORE})
             stored = datadirs.read(home, scratch / _STORE)  # a backup that cannot be restored is worse than an error
             _check_volumes(contents, localize.volumes(stored.values, spec, home), home, progress)
             if os.path.lexists(home.path / layout.CLUSTER_STORE):  # no pod need be frozen for the images
-                _add_trees(archive, home, [layout.CLUSTER_STORE], left_out)
+                _add_trees(tar, home, [layout.CLUSTER_STORE], left_out)
             for name, path in added.items():
-                _archive.add(archive, path, name)
+                archive.add(tar, path, name)
 
 
-def _add_trees(archive: tarfile.TarFile, home: Home, tops: list[str], left_out: set[str]) -> None:
+def _add_trees(tar: tarfile.TarFile, home: Home, tops: list[str], left_out: set[str]) -> None:
     for top in tops:
-        for name, _ in _archive.walk(home.path, top, lambda name: name not in left_out and _is_saved(name)):
-            _archive.add(archive, home.path / name, name)
+        for name, _ in archive.walk(home.path, top, lambda name: name not in left_out and _is_saved(name)):
+            archive.add(tar, home.path / name, name)
 
 
 def _remove_interrupted(home: Home) -> None:
@@ -213,7 +213,7 @@ def _volume_versions(home: Home) -> set[tuple[str, int, int]]:
     store = _store_files(home)
     for volume in _volumes(home):
         try:
-            for name, status in _archive.walk(home.path, volume, lambda name: name not in store and _is_saved(name)):
+            for name, status in archive.walk(home.path, volume, lambda name: name not in store and _is_saved(name)):
                 versions.add((name, status.st_size, status.st_ctime_ns))
         except FileNotFoundError as error:
             raise _volume_changed(home, error.filename) from None
@@ -264,13 +264,13 @@ def _restore_phases(file: Path, journal: Journal, progress: Progress, *, replace
     header = _header(file, verify=dry_run)
     if elsewhere := placement.restore_elsewhere(file, header, home, progress, replace=replace):
         return [  # the phases below run beside the volumes, and recover there
-            *_volumerestore.from_outside(elsewhere, home, progress, dry_run=dry_run),
+            *volumerestore.from_outside(elsewhere, home, progress, dry_run=dry_run),
             restored.verify_later(partial(restored.record_from_volume, home, progress)),
         ]
     if volumes := placement.mounted_volumes(home):
         has_data = volumes.has_data()
         other_place = volumes.other_place
-        swap = [_volumerestore.moving_in(volumes, staged, home, progress)]
+        swap = [volumerestore.moving_in(volumes, staged, home, progress)]
     else:
         has_data = os.path.lexists(home.path)
         other_place = "choose another --name"
@@ -331,12 +331,12 @@ def _stage(file: Path, staged: Home, home: Home, progress: Progress, *, is_reloc
     """
     _discard(staged)
     staged.path.mkdir(mode=0o700, parents=True)
-    with _reading(file) as (archive, header_entry, header):
-        extraction = _archive.Extraction(archive, staged.path, header_entry)
-        while entry := archive.next():
+    with _reading(file) as (tar, header_entry, header):
+        extraction = archive.Extraction(tar, staged.path, header_entry)
+        while entry := tar.next():
             is_special_store = entry.name == _STORE and not entry.isreg()
             if is_special_store or not _is_saved(entry.name):
-                raise _archive.InvalidArchive(f"unexpected entry {entry.name!r}")
+                raise archive.InvalidArchive(f"unexpected entry {entry.name!r}")
             extraction.extract(entry)
         extraction.finish()
         spec = _restored_spec(staged, progress)
@@ -367,14 +367,14 @@ def _restored_spec(staged: Home, progress: Progress) -> Spec:
     """Check that the extracted files make a cluster, and return its spec as it is for this user."""
     for name in (staged.spec_file.name, "pki/ca.key", _STORE):
         if not (staged.path / name).is_file():
-            raise _archive.InvalidArchive(f"{name} is missing")
+            raise archive.InvalidArchive(f"{name} is missing")
     try:
         spec = Spec.from_dict(orjson.loads(staged.spec_file.read_bytes()))
         is_valid = datadirs.peer_urls(staged, spec) and not any(map(names.dns1123_subdomain, spec.all_node_names))
     except (ClusterError, ValueError, TypeError, KeyError, AttributeError):
         is_valid = False
     if not is_valid:
-        raise _archive.InvalidArchive(f"{staged.spec_file.name} is invalid")
+        raise archive.InvalidArchive(f"{staged.spec_file.name} is invalid")
     spec.name = staged.name
     if isinstance(spec.network, Bridged):
         needs_namespace = spec.runtime != "docker" and not has_root()
@@ -415,25 +415,25 @@ def _part_from_others(staged: Home, spec: Spec, home: Home, former: str, progres
 def _reading(file: Path, *, verify: bool = True) -> Iterator[tuple[tarfile.TarFile, tarfile.TarInfo, dict[str, Any]]]:
     """Yield a backup's archive, and the entry and content of its header. Raises ClusterError for any other file."""
     try:
-        with gzip.open(file) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
-            yield archive, *_read_header(archive)
+        with gzip.open(file) as stream, tarfile.open(fileobj=stream, mode="r|") as tar:
+            yield tar, *_read_header(tar)
             while verify and stream.read(_CHUNK_BYTES):  # gzip verifies its checksum at the end
                 pass
-    except (_archive.InvalidArchive, tarfile.TarError, gzip.BadGzipFile, zlib.error, EOFError) as error:
+    except (archive.InvalidArchive, tarfile.TarError, gzip.BadGzipFile, zlib.error, EOFError) as error:
         raise _invalid(file, str(error)) from None
     except (ValueError, ArithmeticError) as error:  # a number or name that no file can have
         raise _invalid(file, str(error)) from None
 
 
-def _read_header(archive: tarfile.TarFile) -> tuple[tarfile.TarInfo, dict[str, Any]]:
-    entry = archive.next()
+def _read_header(tar: tarfile.TarFile) -> tuple[tarfile.TarInfo, dict[str, Any]]:
+    entry = tar.next()
     is_header = entry and entry.name == _HEADER and entry.isreg() and entry.size < _MAX_HEADER_BYTES
-    content = archive.extractfile(entry) if entry and is_header else None
+    content = tar.extractfile(entry) if entry and is_header else None
     header = orjson.loads(content.read()) if content else None
     if not isinstance(header, dict) or not all(isinstance(header.get(key), str) for key in ("name", "location")):
-        raise _archive.InvalidArchive(f"it does not start with a valid {_HEADER}")
+        raise archive.InvalidArchive(f"it does not start with a valid {_HEADER}")
     if header.get("format") not in (1, _FORMAT):
-        raise _archive.InvalidArchive(f"it has format {header.get('format')}, which needs a newer minik8s")
+        raise archive.InvalidArchive(f"it has format {header.get('format')}, which needs a newer minik8s")
     assert entry is not None
     return entry, header
 

@@ -17,13 +17,13 @@ from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.machines import adoption, controlplanes, store, storepeers
-from minik8s.cluster.operations._phases import verify
-from minik8s.cluster.operations._rewrites import keyobjects
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import down, restarting, restored
+from minik8s.cluster.operations.phases import verify
+from minik8s.cluster.operations.rewrites import keyobjects
 from minik8s.cluster.operations.store import datadirs, rejoin, storevalues
+from minik8s.cluster.operations.workflow import runner
+from minik8s.cluster.operations.workflow.journal import Journal
+from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
@@ -33,9 +33,9 @@ from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Worker
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import trees
 from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.util import wait
+from minik8s.util.host import trees
 
 _RETRY_INTERVAL = 1.0
 _COMMAND = "mk8s rotate-ca"

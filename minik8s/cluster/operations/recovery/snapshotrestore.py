@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from functools import partial
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._rewrites import keyobjects, localize
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations._workflow.runner import Phase, Undo
 from minik8s.cluster.operations.lifecycle import restored
+from minik8s.cluster.operations.rewrites import keyobjects, localize
 from minik8s.cluster.operations.store import datadirs, livestore, rebuilding, repair, snapshots
 from minik8s.cluster.operations.store.datadirs import Contents
+from minik8s.cluster.operations.workflow import runner
+from minik8s.cluster.operations.workflow.journal import Journal
+from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Handle
 from minik8s.cluster.providers.registry import provider_of

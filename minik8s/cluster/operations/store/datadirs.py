@@ -22,7 +22,7 @@ from minik8s.cluster.state.failure import NoSpaceError
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import programs, statefile, trees
+from minik8s.util.host import programs, statefile, trees
 
 #: The program's exit code for data that it cannot use, and the signals with which a damaged database kills it.
 _DAMAGED = 3

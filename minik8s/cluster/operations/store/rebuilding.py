@@ -7,7 +7,7 @@ from pathlib import Path
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
-from minik8s.cluster.operations._rewrites import localize
+from minik8s.cluster.operations.rewrites import localize
 from minik8s.cluster.operations.store import datadirs, snapshots
 from minik8s.cluster.operations.store.datadirs import Contents
 from minik8s.cluster.progress import Progress
@@ -15,8 +15,8 @@ from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase import wait
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.util import wait
 
 _START_TIMEOUT = 120.0
 _POLL_INTERVAL = 0.1

@@ -23,7 +23,7 @@ from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
-from minik8s.componentbase.host import statefile, trees
+from minik8s.util.host import statefile, trees
 
 Preparation = Callable[[Home, Spec, Progress], object]
 
@@ -94,7 +94,7 @@ def _replace_authorities(home: Home, spec: Spec, saved_address: str, progress: P
 
 def derive_from_keys(home: Home, spec: Spec) -> None:
     """Match the objects of a store that was just restored, and has not run since, to the cluster's keys."""
-    from minik8s.cluster.operations._rewrites.keyobjects import DerivedObjects
+    from minik8s.cluster.operations.rewrites.keyobjects import DerivedObjects
 
     contents = datadirs.read(home, next(iter(store_members(home).values())).directory)
     changes = DerivedObjects(contents.values, spec, home).changes()

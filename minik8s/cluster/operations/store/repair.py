@@ -13,7 +13,7 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import store, storepeers
-from minik8s.cluster.operations._rewrites import localize
+from minik8s.cluster.operations.rewrites import localize
 from minik8s.cluster.operations.store import datadirs, livestore, rebuilding, rejoin, snapshots
 from minik8s.cluster.operations.store.datadirs import Contents, DamagedStore
 from minik8s.cluster.planning import apibalancer, machine

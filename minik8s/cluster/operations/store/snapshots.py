@@ -27,9 +27,9 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase.auth.kubeconfigfile import ConfigError
-from minik8s.componentbase.host import statefile
 from minik8s.kubeclient import Client, Config
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
+from minik8s.util.host import statefile
 
 #: Key in the store -> the object's JSON.
 Snapshot = dict[str, bytes]

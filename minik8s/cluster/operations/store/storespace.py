@@ -15,9 +15,9 @@ from minik8s.cluster.operations.store import livestore, snapshots
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state.home import Home
-from minik8s.componentbase import wait
-from minik8s.componentbase.host import ballast, diskspace
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.util import wait
+from minik8s.util.host import ballast, diskspace
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client

@@ -3,11 +3,11 @@
 from collections.abc import Collection
 from typing import Any
 
-from minik8s._proxymodes import KERNEL_MODES
+from minik8s.api.proxymodes import KERNEL_MODES
 from minik8s.apimachinery.patch import json_merge
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.config._patching import FIELD
 from minik8s.cluster.planning.config.kubeadm import set_default_flags
+from minik8s.cluster.planning.config.patching import FIELD
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.unsupported import Unapplied, note_effect
 from minik8s.componentbase.upstream import Setting, Unsupported, fields

@@ -1,6 +1,6 @@
 """Translates kind's ``kubeadmConfigPatches`` into flags, labels and taints.
 
-:mod:`._patching` patches each node's documents as kind does. This module reads those that kubeadm would read: the first
+:mod:`.patching` patches each node's documents as kind does. This module reads those that kubeadm would read: the first
 control-plane node runs ``kubeadm init``, and every other node takes only its JoinConfiguration. Most patches set
 ``extraArgs`` or ``nodeRegistration``; others are unapplied. File paths in flags refer to kind's node container,
 and are mapped back to the host through ``extraVolumes`` and ``extraMounts``. Patches of a component's own configuration
@@ -14,8 +14,8 @@ from pydantic import ValidationError
 
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.config import _patching, kindfields
-from minik8s.cluster.planning.config._patching import FIELD, Document
+from minik8s.cluster.planning.config import kindfields, patching
+from minik8s.cluster.planning.config.patching import FIELD, Document
 from minik8s.cluster.planning.config.schema import Cluster, Networking, Node, Taint
 from minik8s.cluster.unsupported import Unapplied
 
@@ -76,7 +76,7 @@ def merge(config: Cluster, notes: list[str], kubernetes_version: str = "", kind_
 
 
 def _merge(config: Cluster, notes: list[str], kubernetes_version: str, kind_version: str) -> None:
-    shared = _patching.patches_of(config, FIELD)
+    shared = patching.patches_of(config, FIELD)
     if config.nodes is None and any(patch.kind in ("InitConfiguration", _JOIN) for patch in shared):
         config.nodes = [Node()]  # the default, which the patch is for
     nodes = config.nodes or [Node()]
@@ -84,16 +84,16 @@ def _merge(config: Cluster, notes: list[str], kubernetes_version: str, kind_vers
     if first is None:  # the control plane runs on no node
         first = Node()
         nodes = [*nodes, first]
-    versions = _patching.kubeadm_versions(kubernetes_version or first.image, kind_version)
+    versions = patching.kubeadm_versions(kubernetes_version or first.image, kind_version)
 
     for number, node in enumerate(nodes):
-        documents = _patching.generate(config, node, versions)
+        documents = patching.generate(config, node, versions)
         for patch in shared:
-            if _patching.apply(patch, documents, notes) and patch.kind == _JOIN and len(nodes) == 1:
+            if patching.apply(patch, documents, notes) and patch.kind == _JOIN and len(nodes) == 1:
                 notes.append(f"{FIELD}: {_JOIN} has no effect: it selects no node, because no node joins the first")
-        for patch in _patching.patches_of(node, f"nodes[{number}].{FIELD}"):
+        for patch in patching.patches_of(node, f"nodes[{number}].{FIELD}"):
             is_read = (patch.kind == _JOIN) == (node is not first)
-            if _patching.apply(patch, documents, notes) and not is_read:
+            if patching.apply(patch, documents, notes) and not is_read:
                 rule = f"as in kind, the nodes that join take only {_JOIN}, and the first control plane all other kinds"
                 notes.append(f"{FIELD}: {patch.kind} has no effect on nodes[{number}]: {rule}")
         if node is first:

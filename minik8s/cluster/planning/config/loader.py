@@ -12,7 +12,7 @@ from pydantic import BaseModel, ValidationError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config import k3d, kubeadm
 from minik8s.cluster.planning.config.schema import Cluster, Flags
-from minik8s.componentbase.formats import reader
+from minik8s.util.formats import reader
 
 _MAX_BYTES = 1 << 20
 #: A path element that pydantic adds for errors in mapping keys.

@@ -19,7 +19,8 @@ from pydantic import (
     model_validator,
 )
 
-from minik8s.apimachinery import hollow, hollowbehavior, names, quantity
+from minik8s.api import hollow, hollowbehavior
+from minik8s.apimachinery import names, quantity
 from minik8s.cluster.planning import servicecidr
 from minik8s.componentbase.flags import duration
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from minik8s._proxymodes import IPTABLES, KERNEL_MODES
+from minik8s.api.proxymodes import IPTABLES, KERNEL_MODES
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning import flagfiles, listen
 from minik8s.cluster.planning.config.schema import Cluster, Node

@@ -7,7 +7,7 @@ from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from minik8s._proxymodes import NFTABLES
+from minik8s.api.proxymodes import NFTABLES
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.fullplan import components
 from minik8s.cluster.planning.parts import Process
@@ -15,7 +15,7 @@ from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import HostBridge
-from minik8s.componentbase.host import programs
+from minik8s.util.host import programs
 
 _TIMEOUT = 120.0
 _USAGE = re.compile(r"^Usage:\s+(\S+) \[flags\]", re.MULTILINE)

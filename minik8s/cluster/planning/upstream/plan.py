@@ -5,7 +5,7 @@ Our flags have upstream's names, so most are passed on. The user's flags stay la
 
 from dataclasses import replace
 
-from minik8s import _proxymodes
+from minik8s.api import proxymodes
 from minik8s.cluster.planning import overrides
 from minik8s.cluster.planning.parts import API, REST, Plan, Process
 from minik8s.cluster.planning.plan import flags_of
@@ -187,7 +187,7 @@ def _dns(proxy: Process, node: str, spec: Spec) -> Process:
     kept_flags = ("kubeconfig", "hostname-override", "cluster-cidr", *_ONLY_OURS["proxy"])
     health = f"{spec.node_address(node)}:{_DNS_HEALTH_PORT}"
     flags = tuple(flag for flag in proxy.flags if _name(flag) in kept_flags) + flags_of(
-        proxy_mode=_proxymodes.NONE.name,
+        proxy_mode=proxymodes.NONE.name,
         healthz_bind_address=health,
         metrics_bind_address=f"127.0.0.1:{_DNS_METRICS_PORT}",
     )
@@ -218,7 +218,7 @@ def _agent(node: str, spec: Spec, home: Home) -> Process:
     if spec.has_own_cni:
         flags += flags_of(disable_default_cni="true")
     ready = f"http://{address}:{_AGENT_PORT}/readyz"
-    return Process(f"cni-{node}", "minik8s.kubelet._upstream.agent", flags, REST, ready, spec.namespace(node))
+    return Process(f"cni-{node}", "minik8s.kubelet.upstream.agent", flags, REST, ready, spec.namespace(node))
 
 
 def _kubelet(upstream: Process, node: str, home: Home) -> Process:
@@ -242,4 +242,4 @@ def _kubelet(upstream: Process, node: str, home: Home) -> Process:
         *_without(defaults, *map(_name, configured_flags)),
         *configured_flags,
     )  # or a second --eviction-hard would add to the first
-    return _with_healthz(replace(upstream, module="minik8s.kubelet._upstream", flags=flags))
+    return _with_healthz(replace(upstream, module="minik8s.kubelet.upstream", flags=flags))

@@ -20,10 +20,10 @@ class ComposeOrchestrator(Orchestrator):
         return provision.desired_spec(options, home, stored)
 
     def configure(self, options: UpOptions, config: "Cluster", folder: Path, *, has_image: bool) -> list[str]:
-        from minik8s.cluster.providers.compose import _clusterfile  # pydantic is slow to import
+        from minik8s.cluster.providers.compose import clusterfile  # pydantic is slow to import
 
-        _clusterfile.check(config, has_image=has_image)
-        _clusterfile.fill(options, config, folder)
+        clusterfile.check(config, has_image=has_image)
+        clusterfile.fill(options, config, folder)
         if any(node.extraMounts for node in config.nodes or ()):
             return ["under Compose, extraMounts only lead to the files that flags name: pods do not see them"]
         return []

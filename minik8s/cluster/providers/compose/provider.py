@@ -4,11 +4,11 @@ It needs only the engine's socket and the published ports, so it works on a Mac 
 takes the engine's kernel is done through ``admin``, which sees the processes of the engine's host.
 """
 
-from minik8s.cluster.providers.compose._provider.advice import ComposeAdvice
-from minik8s.cluster.providers.compose._provider.changes import ComposeChanges
-from minik8s.cluster.providers.compose._provider.data import ComposeData
-from minik8s.cluster.providers.compose._provider.start import ComposeStart
-from minik8s.cluster.providers.compose._provider.stop import ComposeStop
+from minik8s.cluster.providers.compose.parts.advice import ComposeAdvice
+from minik8s.cluster.providers.compose.parts.changes import ComposeChanges
+from minik8s.cluster.providers.compose.parts.data import ComposeData
+from minik8s.cluster.providers.compose.parts.start import ComposeStart
+from minik8s.cluster.providers.compose.parts.stop import ComposeStop
 
 
 class ComposeProvider(ComposeStart, ComposeStop, ComposeChanges, ComposeData, ComposeAdvice):

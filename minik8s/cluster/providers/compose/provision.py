@@ -13,13 +13,13 @@ from minik8s.cluster.host.networking import overlaps, ports
 from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
-from minik8s.cluster.providers.compose import _files, _hostcopies, _snap
-from minik8s.cluster.providers.compose._project import Project, compose_command, variables_of
+from minik8s.cluster.providers.compose import files, hostcopies, snap
+from minik8s.cluster.providers.compose.project import Project, compose_command, variables_of
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home, root, write
 from minik8s.cluster.state.spec import Spec, others
 from minik8s.cluster.state.variants import ComposeNetwork
-from minik8s.componentbase.host import system
+from minik8s.util.host import system
 
 _EDIT = "change docker-compose.yml in a clone instead"
 #: Those that Compose can run.
@@ -37,7 +37,7 @@ def is_possible(options: UpOptions) -> bool:
     """Return whether Compose can run such a cluster, and is installed, and its engine accepts a connection."""
     try:
         _check(options)
-        _snap.require_readable(options.parent or root())
+        snap.require_readable(options.parent or root())
         dockerhost.resolve(options.endpoint or "")
     except ClusterError:
         return False
@@ -50,11 +50,11 @@ def desired_spec(options: UpOptions, home: Home, stored: Spec | None) -> Spec:
     if stored:
         _check_changes(options, stored)
         return stored.with_config(stored.config | options.config)
-    _snap.require_readable(home.path)
+    snap.require_readable(home.path)
     endpoint, _ = (options.endpoint, "") if options.endpoint else dockerhost.configured()
     if not endpoint.startswith("unix://"):
         raise ClusterError(f"the Docker engine at {endpoint} publishes no ports here: use one on a unix socket")
-    variables = {"COMPOSE_PROJECT_NAME": f"mk8s-{home.name}-{os.urandom(3).hex()}", "COMPOSE_FILE": _files.FILES}
+    variables = {"COMPOSE_PROJECT_NAME": f"mk8s-{home.name}-{os.urandom(3).hex()}", "COMPOSE_FILE": files.FILES}
     project = Project(endpoint, home.path / "compose", variables)
     project.require_compose()
     variables["MK8S_SUBNET_PREFIX"] = os.environ.get("MK8S_SUBNET_PREFIX") or _free_subnet(project)
@@ -140,4 +140,4 @@ def write_kubeconfig(project: Project, home: Home) -> None:
     content = orjson.loads(text.replace(b"mk8s-compose", f"mk8s-{home.name}".encode()))
     kubeconfig.renew(home, content)
     write(home.pki / "ca.crt", base64.b64decode(content["clusters"][0]["cluster"]["certificate-authority-data"]))
-    _hostcopies.record(project.directory, home)
+    hostcopies.record(project.directory, home)

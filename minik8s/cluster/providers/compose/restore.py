@@ -12,14 +12,14 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
 from minik8s.cluster.providers.compose import provision, toolbox
-from minik8s.cluster.providers.compose._project import Project
+from minik8s.cluster.providers.compose.project import Project
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.providers.orchestration import Restore, Volumes
 from minik8s.cluster.state import inventory, selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
-from minik8s.componentbase.host import programs
+from minik8s.util.host import programs
 
 #: Set when the command was given in the container of the service admin, which must outlive it.
 _KEEP_ADMIN = "MK8S_KEEP_ADMIN"

@@ -22,11 +22,11 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.planning.parts import Request
-from minik8s.cluster.providers.compose._project import Project, engine_socket, mount_at
+from minik8s.cluster.providers.compose.project import Project, engine_socket, mount_at
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import statefile
+from minik8s.util.host import statefile
 
 PKI = Path("/pki")
 API_SERVER = "https://apiserver-lb:6443"

@@ -2,11 +2,11 @@
 
 import base64
 
-from minik8s.addons.ingress._annotations import settings, table
-from minik8s.addons.ingress._annotations.htpasswd import Passwords
-from minik8s.addons.ingress._annotations.rule import IngressRule, Site
-from minik8s.addons.ingress._annotations.unsupported import NGINX
 from minik8s.addons.ingress.actions import RouteAction
+from minik8s.addons.ingress.annotations import settings, table
+from minik8s.addons.ingress.annotations.htpasswd import Passwords
+from minik8s.addons.ingress.annotations.rule import IngressRule, Site
+from minik8s.addons.ingress.annotations.unsupported import NGINX
 from minik8s.addons.ingress.backends import Backend
 from minik8s.addons.ingress.exchange import NO_ROUTE
 from minik8s.addons.ingress.heads import Head

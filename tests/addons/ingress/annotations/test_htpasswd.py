@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.addons.ingress._annotations.htpasswd import Passwords
+from minik8s.addons.ingress.annotations.htpasswd import Passwords
 from tests.addons.ingress.annotations.site import APR1, basic, secret
 
 BCRYPT = "$2y$04$aaaaaaaaaaaaaaaaaaaaaexvjmDXZWufZ/0bczk.mMI37N0qwMV6O"

@@ -15,11 +15,12 @@ import pytest
 
 from minik8s.cluster.host.networking import halfclosed, network, rootless
 from minik8s.cluster.machines import routing, wireguard
-from minik8s.cluster.providers.compose import _network, _node
+from minik8s.cluster.providers.compose import node
+from minik8s.cluster.providers.compose.network import keep_half_closed
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.linux import netns
-from minik8s.componentbase.linux.nftables import Nftables
-from minik8s.componentbase.net import resolvconf
+from minik8s.net import resolvconf
+from minik8s.util.linux import netns
+from minik8s.util.linux.nftables import Nftables
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "ip6tables-restore")]
@@ -137,7 +138,7 @@ def test_joined_machine_rejects_unassigned_service_addresses(iptables: bool) -> 
 
 
 def test_compose_node_rejects_unassigned_addresses() -> None:
-    _node._reject_unassigned_addresses(["--node-ip=192.0.2.2", "--cluster-cidr=10.64.0.0/16"])
+    node._reject_unassigned_addresses(["--node-ip=192.0.2.2", "--cluster-cidr=10.64.0.0/16"])
     assert [address for address in (OUTSIDE, SERVICE, POD) if reaches(MACHINE, address)] == [OUTSIDE]
 
 
@@ -178,8 +179,8 @@ def test_compose_keeps_half_closed_connections_only_while_admin_runs(monkeypatch
     monkeypatch.setattr(os, "getppid", lambda: "thread-self")
     with cluster() as node:
         with contextlib.ExitStack() as stack:
-            assert "bridge was not found" in _network.keep_half_closed(stack, "10.98.0.0/24")
-            assert _network.keep_half_closed(stack, "10.64.0.0/24") == ""
+            assert "bridge was not found" in keep_half_closed(stack, "10.98.0.0/24")
+            assert keep_half_closed(stack, "10.64.0.0/24") == ""
             assert half_closed_timeout(node, OUTSIDE) > 60
         assert not has_timeouts_table()
 

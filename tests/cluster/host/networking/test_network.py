@@ -15,7 +15,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations.health import status
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.linux.rtnetlink import Rtnetlink
+from minik8s.util.linux.rtnetlink import Rtnetlink
 from tests.kubelet.cri.conftest import own_network
 
 __all__ = ["own_network"]
@@ -219,7 +219,7 @@ def test_status_warns_until_each_node_has_its_route(spec: Spec) -> None:
 def test_a_process_starts_in_its_nodes_network_namespace(spec: Spec) -> None:
     network.ensure(spec, OWNER)
     path = f"/run/netns/{spec.namespace('node-1')}"
-    enter = f"from minik8s.componentbase.linux.netns import enter; enter({path!r})"
+    enter = f"from minik8s.util.linux.netns import enter; enter({path!r})"
     code = f"{enter}; import os; os.system('ip -br addr')"
     root = str(Path(__file__).parents[4])
     shown = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, cwd=root).stdout

@@ -9,17 +9,18 @@ from unittest.mock import MagicMock
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import firewall, network, overlaps
-from minik8s.cluster.operations._phases import serviceranges
+from minik8s.cluster.host.firewall import openings
+from minik8s.cluster.host.networking import network, overlaps
+from minik8s.cluster.operations.phases import serviceranges
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import ownership
-from minik8s.cluster.providers._supervisor import allocation
 from minik8s.cluster.providers.compose import provision
+from minik8s.cluster.providers.supervisor import allocation
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.net import resolvconf
+from minik8s.net import resolvconf
 from tests.kubelet.cri.conftest import own_network
 from tests.security.wires import run
 
@@ -33,7 +34,7 @@ VPN_RULE = "ip rule add priority 5270 lookup 52"
 def home(own_network, tmp_path, monkeypatch):
     monkeypatch.setattr(network, "_RESERVATIONS", tmp_path / "reservations")
     monkeypatch.setattr(resolvconf, "PATH", tmp_path / "resolv.conf")
-    monkeypatch.setattr(firewall, "_PROBE_SECONDS", 1.5)
+    monkeypatch.setattr(openings, "_PROBE_SECONDS", 1.5)
     shell("ip link set lo up && ip link add tun0 up type bridge")
     return Home(f"ranges{os.getpid()}", tmp_path)
 

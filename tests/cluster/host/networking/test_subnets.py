@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.cluster.host.networking import edge, network
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.linux.rtnetlink import BOOT, UNREACHABLE, Link, Route
+from minik8s.util.linux.rtnetlink import BOOT, UNREACHABLE, Link, Route
 
 pytestmark = pytest.mark.linux
 

@@ -9,8 +9,8 @@ import pytest
 
 from minik8s.cluster.certs import validity
 from minik8s.cluster.certs.certificates import Pki, Request
-from minik8s.cluster.operations._machines import CONTROL_PLANE, Machine
-from minik8s.cluster.operations.health import _crashes, status
+from minik8s.cluster.operations.health import crashes, status
+from minik8s.cluster.operations.machines import CONTROL_PLANE, Machine
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.exitcause import describe
 
@@ -31,7 +31,7 @@ UNKNOWN = "no more is known"
     ],
 )
 def test_advice_on_a_crash_follows_its_recorded_cause(flags, line, advice):
-    assert _crashes.advice(Mock(editable_flags=lambda _: flags), "apiserver-0", line).startswith(advice)
+    assert crashes.advice(Mock(editable_flags=lambda _: flags), "apiserver-0", line).startswith(advice)
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,8 @@ from unittest.mock import Mock
 import pytest
 import yaml
 
-from minik8s.cli._localcluster import componentstates
 from minik8s.cli.dashboard.calls import Calls
+from minik8s.cli.localcluster import componentstates
 from minik8s.cluster.operations.health import lockouts
 from minik8s.cluster.state.spec import Spec
 from minik8s.diagnosis import ComponentState

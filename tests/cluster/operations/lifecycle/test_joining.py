@@ -8,8 +8,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.machines import discovery
-from minik8s.cluster.operations._workflow.journal import Journal
 from minik8s.cluster.operations.lifecycle import joining, up
+from minik8s.cluster.operations.workflow.journal import Journal
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home

@@ -11,8 +11,8 @@ from minik8s.cluster.planning import kubeadm as layout
 from minik8s.cluster.planning.fullplan import components, full_plan
 from minik8s.cluster.planning.upstream import checks
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._kubeadm import addons, staticpods
-from minik8s.cluster.providers.compose import _files
+from minik8s.cluster.providers.compose import files
+from minik8s.cluster.providers.kubeadm import addons, staticpods
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -92,7 +92,7 @@ def test_a_kubelet_of_kind_that_sees_the_machine_keeps_host_paths_apart(home, se
 
 
 def test_a_kubelet_of_kind_under_compose_keeps_host_paths_apart(tmp_path):
-    _files.write(tmp_path, Spec("kind", settings={"kind": KIND | {"host-paths": "node"}, "compose": {}}))
+    files.write(tmp_path, Spec("kind", settings={"kind": KIND | {"host-paths": "node"}, "compose": {}}))
     assert "MK8S_HOST_PATHS=node" in (tmp_path / ".env").read_text().splitlines()
     assert "--host-paths=${MK8S_HOST_PATHS:-machine}" in (tmp_path / "docker-compose.yml").read_text()
 

@@ -6,8 +6,8 @@ import shutil
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._rewrites import sharedvolumes
 from minik8s.cluster.operations.lifecycle import relocation
+from minik8s.cluster.operations.rewrites import sharedvolumes
 from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import origin

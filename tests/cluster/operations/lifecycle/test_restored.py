@@ -9,10 +9,10 @@ from unittest.mock import AsyncMock, MagicMock
 import pytest
 
 from minik8s.cluster import ClusterError, deadline
-from minik8s.cluster.operations._phases import kubeletswitch, reconfiguration, verify
-from minik8s.cluster.operations._workflow import baselines, runner
-from minik8s.cluster.operations._workflow.journal import UPGRADE, Journal, journal_of_up, unfinished
-from minik8s.cluster.operations.lifecycle import _extras, down, restored
+from minik8s.cluster.operations.lifecycle import down, extras, restored
+from minik8s.cluster.operations.phases import kubeletswitch, reconfiguration, verify
+from minik8s.cluster.operations.workflow import baselines, runner
+from minik8s.cluster.operations.workflow.journal import UPGRADE, Journal, journal_of_up, unfinished
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
@@ -175,7 +175,7 @@ def operate(home, *phases):
 
 def said_by_up(home):
     progress = MagicMock()
-    runner.run(_extras.after_restore(home, progress), journal_of_up(home), progress)
+    runner.run(extras.after_restore(home, progress), journal_of_up(home), progress)
     return str(progress.mock_calls)
 
 

@@ -11,12 +11,12 @@ from minik8s.cli.local import lifecycle
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ipv6, ports
 from minik8s.cluster.machines import tokens
-from minik8s.cluster.operations.lifecycle import _placement, launcher
+from minik8s.cluster.operations.lifecycle import launcher, placement
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._supervisor import allocation
 from minik8s.cluster.providers.interface import Startup
+from minik8s.cluster.providers.supervisor import allocation
 from minik8s.cluster.state import inventory, origin
 from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.spec import Spec
@@ -149,7 +149,7 @@ def test_up_restores_a_lost_spec_from_its_spare_before_it_starts_anything(tmp_pa
     Spec("demo", nodes=2, etcd=3).save(home)
     saved = home.spec_file.read_bytes()
     home.spec_file.unlink()
-    monkeypatch.setattr(_placement, "place", lambda options, home, stored, *_: stored)
+    monkeypatch.setattr(placement, "place", lambda options, home, stored, *_: stored)
     assert up(UpOptions("demo", parent=tmp_path), Progress(quiet=True)).etcd == 3
     assert home.spec_file.read_bytes() == saved
 
@@ -158,7 +158,7 @@ def test_up_restores_a_lost_spec_from_its_spare_before_it_starts_anything(tmp_pa
 def test_over_data_without_a_spec_up_needs_flags(tmp_path, monkeypatch, data):
     (tmp_path / "demo" / data).parent.mkdir(parents=True)
     (tmp_path / "demo" / data).touch()
-    monkeypatch.setattr(_placement, "place", lambda options, *_: options)
+    monkeypatch.setattr(placement, "place", lambda options, *_: options)
     with pytest.raises(ClusterError, match="mk8s up --name demo --nodes 1"):
         up(UpOptions("demo", parent=tmp_path, timeout=60), Progress(quiet=True))
     assert up(UpOptions("demo", parent=tmp_path, nodes=1), Progress(quiet=True)).nodes == 1

@@ -5,8 +5,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from minik8s.cluster.operations.probe import _outside, _steps
-from minik8s.cluster.operations.probe._results import Failed
+from minik8s.cluster.operations.probe import outside, steps
+from minik8s.cluster.operations.probe.results import Failed
 
 
 def running(image, image_id=""):
@@ -25,14 +25,14 @@ def running(image, image_id=""):
     ],
 )
 def test_a_registry_counts_if_an_image_names_it_or_came_from_it(pod, names):
-    assert _outside.names([pod], []) == names
+    assert outside.names([pod], []) == names
 
 
 def test_names_that_dns_outside_does_not_answer_are_left_out(tmp_path, monkeypatch):
     (tmp_path / "hosts").write_text("192.0.2.1 pinned.example\n")
-    monkeypatch.setattr(_outside, "_HOSTS", tmp_path / "hosts")
+    monkeypatch.setattr(outside, "_HOSTS", tmp_path / "hosts")
     targets = ["db.example.", "pinned.example", "db.shop.svc.cluster.local", "host.minik8s.internal", None]
-    assert _outside.names([], [{"spec": {"externalName": target}} for target in targets]) == ["db.example"]
+    assert outside.names([], [{"spec": {"externalName": target}} for target in targets]) == ["db.example"]
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_names_that_dns_outside_does_not_answer_are_left_out(tmp_path, monkeypat
     ],
 )
 def test_answers_agree_if_they_overlap_or_are_all_public(on_machine, in_pod, agrees):
-    assert _outside.agree(on_machine, in_pod) == agrees
+    assert outside.agree(on_machine, in_pod) == agrees
 
 
 async def test_a_search_domain_with_a_wildcard_is_named(monkeypatch):
@@ -54,8 +54,8 @@ async def test_a_search_domain_with_a_wildcard_is_named(monkeypatch):
     session = SimpleNamespace(outside_names=True, servers=servers, retry=lambda attempt: attempt())
     session.api = lambda resource: SimpleNamespace(list=listing)
     in_pod = {"db.example": {"10.0.0.99"}, "db.example.": {"10.0.0.1"}}
-    monkeypatch.setattr(_outside, "names", lambda pods, services: ["db.example"])
-    monkeypatch.setattr(_outside, "resolve", lambda name: {"10.0.0.1"})
-    monkeypatch.setattr(_steps, "_addresses", AsyncMock(side_effect=lambda session, server, name: in_pod[name]))
+    monkeypatch.setattr(outside, "names", lambda pods, services: ["db.example"])
+    monkeypatch.setattr(outside, "resolve", lambda name: {"10.0.0.1"})
+    monkeypatch.setattr(steps, "_addresses", AsyncMock(side_effect=lambda session, server, name: in_pod[name]))
     with pytest.raises(Failed, match=r"gets 10\.0\.0\.99 for db\.example.*has a wildcard"):
-        await _steps._outside_names(session)
+        await steps._outside_names(session)

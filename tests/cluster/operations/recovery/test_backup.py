@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.recovery import _archive, backup
+from minik8s.cluster.operations.recovery import archive, backup
 from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
@@ -98,13 +98,13 @@ def test_save_does_not_overwrite_a_file(saved: Path) -> None:
 def test_save_fails_if_a_pod_writes_meanwhile(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     home = stopped_cluster(tmp_path / "home")
     (home.path / VOLUME).mkdir(parents=True)
-    add = _archive.add
+    add = archive.add
 
     def add_while_a_pod_writes(archive: tarfile.TarFile, path: Path, name: str) -> None:
         add(archive, path, name)
         (home.path / VOLUME / "notes").write_text(name)
 
-    monkeypatch.setattr(_archive, "add", add_while_a_pod_writes)
+    monkeypatch.setattr(archive, "add", add_while_a_pod_writes)
     with pytest.raises(ClusterError, match=r"notes changed while it was being saved.*mk8s down"):
         backup.save(home, tmp_path / "backup.tgz", QUIET)
     assert os.listdir(tmp_path) == ["home"]

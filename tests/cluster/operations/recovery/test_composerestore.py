@@ -8,15 +8,15 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import Journal
-from minik8s.cluster.operations.recovery import _volumerestore, backup, rotation
+from minik8s.cluster.operations.recovery import backup, rotation, volumerestore
 from minik8s.cluster.operations.store import datadirs
+from minik8s.cluster.operations.workflow import runner
+from minik8s.cluster.operations.workflow.journal import Journal
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.compose import restore, toolbox
-from minik8s.cluster.providers.compose._containers import ONE_OFF
-from minik8s.cluster.providers.compose._project import Project
+from minik8s.cluster.providers.compose.containers import ONE_OFF
+from minik8s.cluster.providers.compose.project import Project
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
@@ -100,7 +100,7 @@ def test_a_failed_restore_purges_the_project_only_if_it_created_it(tmp_path, mon
     for name in ("provision", "toolbox"):
         monkeypatch.setattr(restore, name, getattr(fakes, name))
     for name in ("serviceranges", "take_down"):
-        monkeypatch.setattr(_volumerestore, name, getattr(fakes, name))
+        monkeypatch.setattr(volumerestore, name, getattr(fakes, name))
     for name in ("provider_for", "provider_of_remains"):
         monkeypatch.setattr(restore.registry, name, lambda *_: provider)
     fakes.toolbox.run.return_value = 1
@@ -125,7 +125,7 @@ def clone(tmp_path, monkeypatch):
 def restore_in(home, nodes=("node-1",), *, dry_run):
     shape = {"nodes": list(nodes), "etcd": 1, "apiservers": 1}
     elsewhere = placement.restore_elsewhere(home.path / "saved.tgz", {"compose": shape}, home, QUIET, replace=False)
-    phases = _volumerestore.from_outside(elsewhere, home, QUIET, dry_run=dry_run)
+    phases = volumerestore.from_outside(elsewhere, home, QUIET, dry_run=dry_run)
     runner.run(phases, Journal(home, "restore-backup", ""), QUIET, dry_run=dry_run)
 
 

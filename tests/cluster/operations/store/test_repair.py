@@ -70,9 +70,9 @@ def test_a_damaged_member_says_why_in_one_line(tmp_path: Path, damage, diagnosis
 def test_saving_names_the_full_disk_that_stopped_the_store(tmp_path: Path, monkeypatch, save) -> None:
     home = stopped_cluster(tmp_path)
     monkeypatch.setattr(
-        "minik8s.cluster.providers._supervisor.provider.SupervisedProvider.is_running", lambda self: True
+        "minik8s.cluster.providers.supervisor.provider.SupervisedProvider.is_running", lambda self: True
     )
-    monkeypatch.setattr("minik8s.componentbase.host.diskspace.is_full", lambda path: True)
+    monkeypatch.setattr("minik8s.util.host.diskspace.is_full", lambda path: True)
     with pytest.raises(ClusterError, match=r"does not answer.*\nno space left in"):
         save(home)
 

@@ -7,12 +7,12 @@ import orjson
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import _scheduledsnapshot
+from minik8s.cluster.operations import scheduledsnapshot
 from minik8s.cluster.operations.store import repair, snapshots
 from minik8s.cluster.processes import snapshotschedule
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.host import diskspace
+from minik8s.util.host import diskspace
 
 
 def pod(phase: str = "Running", uid: str = "1", text: str = "a", **meta: Any) -> bytes:
@@ -123,7 +123,7 @@ def test_the_last_scheduled_snapshots_survive_a_clock_that_goes_back_and_a_full_
     spec.save(home)
     objects = {"/registry/pods/a/web": pod()}
     for number in (1, 2, 3):
-        _scheduledsnapshot.save(home, objects)
+        scheduledsnapshot.save(home, objects)
         os.utime(snapshotschedule.taken(home)[number], (0, 1000 - number))
     (home.path / "snapshots/order").unlink()  # earlier releases wrote none
     assert repair._newest_snapshot(home).startswith("scheduled-00003-")
@@ -132,12 +132,12 @@ def test_the_last_scheduled_snapshots_survive_a_clock_that_goes_back_and_a_full_
     assert repair._newest_snapshot(home) == "scheduled-by-me"
     partial = home.path / f"snapshots/.{snapshotschedule.taken(home)[3].name}.123"
     partial.touch()
-    _scheduledsnapshot.save(home, objects)
+    scheduledsnapshot.save(home, objects)
     assert not partial.exists()
 
     monkeypatch.setattr(diskspace, "containing", lambda path: diskspace.Disk(path, 10**9, 10**7, True))
     with pytest.raises(ClusterError, match="needs 100 MB free"):
-        _scheduledsnapshot.save(home, objects)
+        scheduledsnapshot.save(home, objects)
     assert [name.split("-")[1] for name in snapshots.names(home)] == ["00003", "00004", "by"]
     (home.run / "snapshot-error").write_text("no room")
     problems = []

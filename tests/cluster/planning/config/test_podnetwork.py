@@ -9,7 +9,7 @@ from minik8s.cluster.host.networking import network, podsubnet
 from minik8s.cluster.planning.config import podnetwork
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.linux.rtnetlink import BOOT, Route
+from minik8s.util.linux.rtnetlink import BOOT, Route
 from tests.cluster.planning.config.files import read
 
 

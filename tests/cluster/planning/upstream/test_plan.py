@@ -48,7 +48,7 @@ def test_a_swap_leaves_the_other_processes_alone(component, changed):
 def test_the_binary_is_the_command_except_that_the_kubelet_has_a_launcher():
     found = processes(ALL)
     assert found["scheduler"].command == ["/k/kube-scheduler", *found["scheduler"].flags]
-    assert found["kubelet-node-1"].command[:4] == [sys.executable, "-m", "minik8s.kubelet._upstream", "/k/kubelet"]
+    assert found["kubelet-node-1"].command[:4] == [sys.executable, "-m", "minik8s.kubelet.upstream", "/k/kubelet"]
 
 
 def test_upstream_gets_none_of_the_flags_that_only_ours_have():

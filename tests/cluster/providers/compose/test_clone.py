@@ -12,7 +12,7 @@ from minik8s.cluster.operations.health.startwatch import StartWatch
 from minik8s.cluster.operations.lifecycle import down, restarting, restored, up
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import toolbox
-from minik8s.cluster.providers.compose._project import OVERRIDE, Project
+from minik8s.cluster.providers.compose.project import OVERRIDE, Project
 from minik8s.cluster.providers.compose.restore import ProjectRestore
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home

@@ -13,8 +13,8 @@ import yaml
 from docker.errors import APIError
 
 from minik8s import TOP_LEVEL
-from minik8s.cluster.providers.compose import _admin, _kubeconfig, _shutdown
-from minik8s.cluster.providers.compose._kubeconfig import write_kubeconfig
+from minik8s.cluster.providers.compose import admin, kubeconfig, shutdown
+from minik8s.cluster.providers.compose.kubeconfig import write_kubeconfig
 from tests.conftest import REPOSITORY
 from tests.waiting import eventually_async
 
@@ -29,13 +29,13 @@ OURS = b"""{
 def test_compose_removes_only_an_unchanged_kubeconfig_and_keeps_the_users_changes(tmp_path: Path) -> None:
     target = tmp_path / "kubeconfig"
     write_kubeconfig(OURS, target)
-    _kubeconfig.remove_kubeconfig(OURS, target)
+    kubeconfig.remove_kubeconfig(OURS, target)
     assert not target.exists()
     changed = yaml.safe_load(OURS)
     changed["contexts"][0]["context"]["namespace"] = "shop"
     changed["clusters"].append({"name": "work", "cluster": {"server": "https://work"}})
     target.write_text(yaml.safe_dump(changed).replace("bmV3", "b2xk"))
-    _kubeconfig.remove_kubeconfig(OURS, target)
+    kubeconfig.remove_kubeconfig(OURS, target)
     write_kubeconfig(OURS, target)
     assert yaml.safe_load(target.read_text()) == changed
 
@@ -119,11 +119,11 @@ class EngineThatRefusesNode:
 
 def test_service_that_the_engine_refuses_does_not_keep_the_others_down(tmp_path, monkeypatch):
     engine = EngineThatRefusesNode()
-    monkeypatch.setattr(_shutdown, "engine", lambda: contextlib.nullcontext(engine))
+    monkeypatch.setattr(shutdown, "engine", lambda: contextlib.nullcontext(engine))
     interrupted = tmp_path / "interrupted"
     interrupted.touch()
     with pytest.raises(SystemExit, match=r"does not start node-1: id already in use\n.*--force-recreate"):
-        _shutdown.resume(interrupted)
+        shutdown.resume(interrupted)
     assert engine.started == ["etcd-0"]
     assert interrupted.exists(), "the next start tries again"
 
@@ -131,19 +131,19 @@ def test_service_that_the_engine_refuses_does_not_keep_the_others_down(tmp_path,
 @pytest.mark.parametrize("step", [-86_400, 0, 86_400])
 def test_service_resumes_whatever_the_clock_did_after_it_stopped(tmp_path, monkeypatch, step):
     service = EngineThatRefusesNode().inspect_container("etcd-0")
-    monkeypatch.setattr(_shutdown, "time", Namespace(time=lambda: time.time() + step, monotonic=time.monotonic))
-    _shutdown._mark_interrupted(tmp_path / "interrupted")
-    assert _shutdown._should_resume(service, (tmp_path / "interrupted").stat().st_mtime - _shutdown._TOGETHER_SECONDS)
+    monkeypatch.setattr(shutdown, "time", Namespace(time=lambda: time.time() + step, monotonic=time.monotonic))
+    shutdown._mark_interrupted(tmp_path / "interrupted")
+    assert shutdown._should_resume(service, (tmp_path / "interrupted").stat().st_mtime - shutdown._TOGETHER_SECONDS)
 
 
 async def test_admin_rewrites_the_kubeconfigs_after_a_renewal(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setattr(_admin, "_RENEWAL_POLL_SECONDS", 0.01)
+    monkeypatch.setattr(admin, "_RENEWAL_POLL_SECONDS", 0.01)
     issued = tmp_path / "issued"
     issued.write_bytes(OURS)
     write_kubeconfig(OURS, tmp_path / "kubeconfig")
     options = Namespace(kubeconfig=issued, beside=tmp_path, server="https://apiserver-lb:6443")
-    following = asyncio.create_task(_admin._follow_renewals(options, OURS))
+    following = asyncio.create_task(admin._follow_renewals(options, OURS))
     try:
         issued.write_bytes(OURS.replace(b"bmV3", b"cmVuZXdlZA=="))
         await eventually_async(lambda: "cmVuZXdlZA==" in (tmp_path / "kubeconfig").read_text(), "the user's file")

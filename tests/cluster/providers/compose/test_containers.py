@@ -1,14 +1,14 @@
 import pytest
 from docker.errors import NotFound
 
-from minik8s.cluster.providers.compose import _containers
+from minik8s.cluster.providers.compose import containers
 
 
 def test_directory_in_place_of_the_socket_names_the_setting(tmp_path, monkeypatch):
     """Docker creates a missing bind source as a directory."""
-    monkeypatch.setattr(_containers, "ENGINE", f"unix://{tmp_path}")
+    monkeypatch.setattr(containers, "ENGINE", f"unix://{tmp_path}")
     with pytest.raises(OSError, match="set MK8S_DOCKER_SOCKET"):
-        _containers.host_path_of("/pods")
+        containers.host_path_of("/pods")
 
 
 class Engine:
@@ -27,16 +27,16 @@ class Engine:
     def inspect_container(self, name):
         if name not in self.names:
             raise NotFound(name)
-        config = {"Labels": {_containers.SERVICE: name.partition("-")[0]}}
+        config = {"Labels": {containers.SERVICE: name.partition("-")[0]}}
         return {"Id": name, "Name": name, "Config": config, "State": {"Status": self.status}}
 
     def services(self):
-        return {each["Id"]: each["State"]["Status"] for each in _containers.inspect_services(self, "p").values()}
+        return {each["Id"]: each["State"]["Status"] for each in containers.inspect_services(self, "p").values()}
 
 
 def test_services_are_current_but_listed_again_only_when_one_comes_or_goes(monkeypatch):
-    monkeypatch.setattr(_containers, "_lists", {})
-    monkeypatch.setattr(_containers, "_LIST_SECONDS", 3600)
+    monkeypatch.setattr(containers, "_lists", {})
+    monkeypatch.setattr(containers, "_LIST_SECONDS", 3600)
     engine = Engine("b", "a")
     assert engine.services() == {"a": "running", "b": "running"}
     engine.status = "paused"
@@ -49,5 +49,5 @@ def test_services_are_current_but_listed_again_only_when_one_comes_or_goes(monke
 
 @pytest.mark.parametrize("names", [("a", "a-dev"), ("a-dev", "a")])
 def test_stand_in_hides_its_service_whichever_the_clock_calls_newer(names, monkeypatch):
-    monkeypatch.setattr(_containers, "_lists", {})
+    monkeypatch.setattr(containers, "_lists", {})
     assert list(Engine(*names).services()) == ["a-dev"]

@@ -6,11 +6,11 @@ from unittest.mock import Mock
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations._phases import editedflags
-from minik8s.cluster.operations._workflow import runner
-from minik8s.cluster.operations._workflow.journal import Journal
+from minik8s.cluster.operations.phases import editedflags
+from minik8s.cluster.operations.workflow import runner
+from minik8s.cluster.operations.workflow.journal import Journal
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.compose._project import Project
+from minik8s.cluster.providers.compose.project import Project
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.cluster.providers.compose import _disk
-from minik8s.cluster.providers.compose._project import PROJECT, SOCKET, Project
+from minik8s.cluster.providers.compose import disk
+from minik8s.cluster.providers.compose.project import PROJECT, SOCKET, Project
 
 
 def test_a_service_may_have_no_command_and_no_variables(monkeypatch):
@@ -26,4 +26,4 @@ def test_a_service_may_have_no_command_and_no_variables(monkeypatch):
 def test_the_size_of_images_is_read_before_and_after_api_1_53(answer):
     response = SimpleNamespace(raise_for_status=lambda: None, json=lambda: answer)
     api = SimpleNamespace(base_url="", api_version="", timeout=1, get=lambda *_, **__: response)
-    assert _disk._images_size(SimpleNamespace(engine=lambda: contextlib.nullcontext(api))) == 5
+    assert disk._images_size(SimpleNamespace(engine=lambda: contextlib.nullcontext(api))) == 5

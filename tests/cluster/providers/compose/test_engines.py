@@ -11,8 +11,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.compose import _files, provision
-from minik8s.cluster.providers.compose._project import Project
+from minik8s.cluster.providers.compose import files, provision
+from minik8s.cluster.providers.compose.project import Project
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import Compose
 
@@ -63,18 +63,18 @@ def test_snap_is_used_only_with_the_home_that_its_error_advises(
 
 
 def test_snap_builds_from_within_the_project(snap, tmp_path, monkeypatch):
-    monkeypatch.setattr(_files, "build_context", lambda: {"deploy/single-node.sh": Path(__file__)})
+    monkeypatch.setattr(files, "build_context", lambda: {"deploy/single-node.sh": Path(__file__)})
     commands = []
     project = SimpleNamespace(
         directory=tmp_path, has_image=lambda _: False, run=lambda words, _: commands.append(words)
     )
-    _files.ensure_image(project, Progress(quiet=True))
+    files.ensure_image(project, Progress(quiet=True))
     assert Path(commands[0][-1]).parent == tmp_path
 
 
 def test_the_image_is_built_by_the_engines_own_builder(tmp_path, monkeypatch):
-    monkeypatch.setattr(_files, "build_context", lambda: {"deploy/single-node.sh": Path(__file__)})
+    monkeypatch.setattr(files, "build_context", lambda: {"deploy/single-node.sh": Path(__file__)})
     given = {}
     project = SimpleNamespace(directory=tmp_path, has_image=lambda _: False, run=lambda _, env: given.update(env))
-    _files.ensure_image(project, Progress(quiet=True))
+    files.ensure_image(project, Progress(quiet=True))
     assert given["BUILDX_BUILDER"] == "default"

@@ -9,7 +9,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import launcher
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.compose import _files, provision
+from minik8s.cluster.providers.compose import files, provision
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -32,7 +32,7 @@ def configure(tmp_path, monkeypatch):
     home = Home("demo", tmp_path)
     (home.path / "compose").mkdir(parents=True)
     stored = Spec("demo", settings={"compose": {"COMPOSE_PROJECT_NAME": "demo"}})
-    _files.write(home.path / "compose", stored)
+    files.write(home.path / "compose", stored)
     (tmp_path / "oidc.yaml").write_text("jwt: []")
     monkeypatch.setattr(launcher.flags, "check", lambda *_: None)  # it starts the components
     monkeypatch.setattr(launcher, "up", lambda options, _: provision.desired_spec(options, home, stored))
@@ -48,7 +48,7 @@ def configure(tmp_path, monkeypatch):
 
 def test_each_replica_gets_the_flags_and_a_readable_copy_until_that_is_undone(configure):
     provider = configure(KIND)
-    file = provider.project.directory / _files.CONTROL_PLANE
+    file = provider.project.directory / files.CONTROL_PLANE
     before = file.read_text()
     with provider.write_flags():
         services = yaml.safe_load(file.read_text())["services"]

@@ -1,7 +1,7 @@
 import base64
 import json
 
-from minik8s.cluster.providers.compose import _hostcopies
+from minik8s.cluster.providers.compose import hostcopies
 
 
 def test_a_merged_kubeconfig_keeps_all_but_the_renewed_credentials(tmp_path):
@@ -13,6 +13,6 @@ def test_a_merged_kubeconfig_keeps_all_but_the_renewed_credentials(tmp_path):
     merged = tmp_path / "config"
     merged.write_text(text.format(other, old))
     merged.chmod(0o640)
-    _hostcopies._replace_credentials(tmp_path, issued, merged)
+    hostcopies._replace_credentials(tmp_path, issued, merged)
     assert merged.read_text() == text.format(other, new)
     assert merged.stat().st_mode & 0o777 == 0o640

@@ -10,8 +10,8 @@ import pytest
 
 from minik8s.cluster import pki
 from minik8s.cluster.certs import certificates
-from minik8s.cluster.providers.compose import _renewal
-from minik8s.cluster.providers.compose._containers import SERVICE
+from minik8s.cluster.providers.compose import renewal
+from minik8s.cluster.providers.compose.containers import SERVICE
 from tests.waiting import eventually_async
 
 
@@ -33,17 +33,17 @@ async def test_certificates_are_renewed_and_only_a_renewed_ca_restarts_services(
     api.inspect_container.return_value = {"Config": {"Image": "image"}, "Mounts": [mount]}
     api.create_container_from_config.side_effect = lambda config: {"Id": config}
     api.wait.side_effect = lambda config: {"StatusCode": pki.main(config["Cmd"][3:])}
-    monkeypatch.setattr(_renewal, "engine", lambda _: contextlib.closing(api))
-    monkeypatch.setattr(_renewal, "services", lambda *_: entries)
-    monkeypatch.setattr(_renewal, "FOLDER", tmp_path)
-    monkeypatch.setattr(_renewal.clocksteps, "PERIOD", 0.01)
-    monkeypatch.setattr(_renewal, "_RETRY_SECONDS", 0.01)
+    monkeypatch.setattr(renewal, "engine", lambda _: contextlib.closing(api))
+    monkeypatch.setattr(renewal, "services", lambda *_: entries)
+    monkeypatch.setattr(renewal, "FOLDER", tmp_path)
+    monkeypatch.setattr(renewal.clocksteps, "PERIOD", 0.01)
+    monkeypatch.setattr(renewal, "_RETRY_SECONDS", 0.01)
     api.restart.side_effect = [OSError("the first attempt is interrupted"), None, None]
     later = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=days)
     monkeypatch.setattr(certificates, "_now", lambda: later)
 
     os.utime(tmp_path / pki.PKI_ARGUMENTS, (0, 0))
-    renewing = asyncio.create_task(_renewal.run(tmp_path / "unfinished"))
+    renewing = asyncio.create_task(renewal.run(tmp_path / "unfinished"))
     try:
         await eventually_async(lambda: api.close.called and not (tmp_path / "unfinished").exists(), "a check")
     finally:

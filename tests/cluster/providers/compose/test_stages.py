@@ -9,9 +9,9 @@ from docker.errors import NotFound
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import up
 from minik8s.cluster.planning.options import UpOptions
-from minik8s.cluster.providers.compose import _project
-from minik8s.cluster.providers.compose._project import Project
-from minik8s.cluster.providers.compose._provider import stages
+from minik8s.cluster.providers.compose import project
+from minik8s.cluster.providers.compose.parts import stages
+from minik8s.cluster.providers.compose.project import Project
 
 EARLIER = {"Status": "exited", "ExitCode": 0, "StartedAt": "earlier"}
 CREATED = {"Status": "created", "ExitCode": 0, "StartedAt": "never"}
@@ -26,7 +26,7 @@ SCRIPT = 'echo "$@"; until [ -s code ]; do sleep 0.01; done; exit $(cat code)'
 def api(monkeypatch):
     engine = MagicMock()
     monkeypatch.setattr(Project, "engine", engine)
-    monkeypatch.setattr(_project, "compose_command", lambda: ("sh", "-c", SCRIPT, "compose"))
+    monkeypatch.setattr(project, "compose_command", lambda: ("sh", "-c", SCRIPT, "compose"))
     monkeypatch.setattr(stages, "_POLL_SECONDS", 0.01)
     return engine.return_value.__enter__.return_value
 

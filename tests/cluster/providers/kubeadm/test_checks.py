@@ -7,7 +7,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._kubeadm import checks, staticpods
+from minik8s.cluster.providers.kubeadm import checks, staticpods
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec

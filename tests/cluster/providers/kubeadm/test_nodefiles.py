@@ -9,15 +9,15 @@ import yaml
 
 from minik8s.apiserver import options as apiserver
 from minik8s.cluster.certs import credentials
-from minik8s.cluster.operations._phases import reconfiguration
+from minik8s.cluster.operations.phases import reconfiguration
 from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.planning.fullplan import full_plan
-from minik8s.cluster.providers._kubeadm import addons, nodefiles, provision, staticpods
+from minik8s.cluster.providers.kubeadm import addons, nodefiles, provision, staticpods
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase.net import resolvconf
 from minik8s.kubelet import options as kubelet
 from minik8s.kubelet.manifests.manifest import pods_of
+from minik8s.net import resolvconf
 
 MANIFESTS = "/etc/kubernetes/manifests"
 FLAGS = {"apiserver": ["--event-ttl=5m"], "kubelet-node-2": ["--max-pods=7", "--node-mounts=/a=/b"]}

@@ -1,6 +1,6 @@
 """The user's tools on a node."""
 
-from minik8s.cluster.providers._kubeadm import programs
+from minik8s.cluster.providers.kubeadm import programs
 
 
 def test_scripts_and_shims_are_reported_as_wrappers(tmp_path, monkeypatch):

@@ -10,7 +10,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations.lifecycle.up import UpOptions
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers._supervisor import allocation
+from minik8s.cluster.providers.supervisor import allocation
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.kubelet.cri.conftest import own_network

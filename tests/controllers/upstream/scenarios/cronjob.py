@@ -2,7 +2,7 @@
 
 import time
 
-from minik8s.componentbase.world import current_world
+from minik8s.util.world import current_world
 from tests.controllers.upstream.objects import HELD, job, owned_by
 from tests.controllers.upstream.scenario import scenario
 from tests.controllers.upstream.script import ago

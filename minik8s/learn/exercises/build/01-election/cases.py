@@ -2,7 +2,7 @@
 
 from minik8s.etcd_raft.raft.core import Raft, Role
 from minik8s.etcd_raft.raft.messages import Message, MessageType
-from minik8s.learn._raftcases import member, simulate
+from minik8s.learn.raftcases import member, simulate
 from minik8s.learn.story import Story, case
 
 ROLES = {

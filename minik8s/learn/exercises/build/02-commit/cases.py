@@ -6,7 +6,7 @@ from minik8s.etcd_raft.raft import leader
 from minik8s.etcd_raft.raft.core import Config, Raft, Role
 from minik8s.etcd_raft.raft.messages import ConfState, Entry, Message, MessageType
 from minik8s.etcd_raft.raft.node import RawNode
-from minik8s.learn._raftcases import member, simulate
+from minik8s.learn.raftcases import member, simulate
 from minik8s.learn.story import Story, case
 
 

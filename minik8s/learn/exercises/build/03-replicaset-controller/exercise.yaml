@@ -65,4 +65,4 @@ explanation: |
       kubectl get pods --watch
 reading:
   - https://kubernetes.io/docs/concepts/architecture/controller/
-  - controllers/expectations.py
+  - controllers/util/expectations.py

@@ -6,12 +6,12 @@ from random import Random
 from minik8s.apimachinery import v1
 from minik8s.learn.story import Story, case
 from minik8s.scheduler.algorithm import Algorithm
-from minik8s.scheduler.cache import Cache
+from minik8s.scheduler.backend.cache import Cache
+from minik8s.scheduler.backend.nominator import Nominator
 from minik8s.scheduler.diagnosis import FitError
-from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.nominator import Nominator
+from minik8s.scheduler.framework.node import NodeInfo
+from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.plugins.resources_fit import NodeResourcesFit
-from minik8s.scheduler.pod import PodInfo
 
 GPU = "example.com/gpu"
 DISK = "ephemeral-storage"

@@ -7,8 +7,8 @@ from ipaddress import ip_address, ip_network
 from random import Random
 
 from minik8s.learn.story import Story, case
-from minik8s.proxy import chains
 from minik8s.proxy.endpoint import Endpoint
+from minik8s.proxy.iptables import chains
 from minik8s.proxy.rules import Settings, port_rules
 from minik8s.proxy.service import ServicePort
 

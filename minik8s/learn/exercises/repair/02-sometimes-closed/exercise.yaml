@@ -28,7 +28,7 @@ explanation: |
   behind one Service is the simplest way to try a release on a few visitors.
 reading:
   - https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/
-  - controllers/servicepods.py
+  - controllers/util/servicepods.py
 mistakes:
   - run: |
       mk8s delete pod -l page=notice

@@ -1,6 +1,7 @@
 from pathlib import Path
 
-from minik8s.apimachinery import meta, nodeaffinity
+from minik8s.api import nodeaffinity
+from minik8s.apimachinery import meta
 from minik8s.learn.lab import Lab
 
 TAINT = {"key": "reserved", "value": "storage", "effect": "NoSchedule"}

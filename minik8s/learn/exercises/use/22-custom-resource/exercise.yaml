@@ -78,7 +78,7 @@ explanation: |
   the owner reference. A real controller would watch, where this one polls.
 reading:
   - https://kubernetes.io/docs/concepts/extend-kubernetes/operator/
-  - apiserver/registry/kinds/customresource.py
+  - apiserver/registry/customresource.py
 mistakes:
   - run: |
       cat > custom-resource/crd.yaml <<'END'

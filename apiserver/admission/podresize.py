@@ -1,0 +1,53 @@
+"""The PodResizeValidator plugin: refuses a resize that the pod's node could never grant."""
+
+from minik8s.api import podresources
+from minik8s.apimachinery import meta, quantity
+from minik8s.apimachinery.errors import StatusError, quote
+from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.admission.lister import Lister
+
+
+class PodResizeValidator(Plugin):
+    resources = frozenset({"pods"})
+    handles = frozenset({"UPDATE"})
+
+    def __init__(self, nodes: Lister) -> None:
+        self._nodes = nodes
+
+    async def validate(self, attributes: Attributes) -> None:
+        pod = attributes.obj
+        if attributes.subresource != "resize" or attributes.resource.group or pod is None or attributes.old is None:
+            return
+        name = pod["spec"].get("nodeName")
+        if not name or pod["metadata"].get("generation") == attributes.old["metadata"].get("generation"):
+            return
+        node = self._nodes.get(name)
+        if node is None:
+            raise attributes.forbidden(f"node {quote(name)} not found")
+        system = meta.labels(node).get("kubernetes.io/os", "linux")
+        if system != "linux":
+            why = f"pod resize is only supported on linux nodes, node {quote(name)} is {quote(system)}"
+            raise _refusal(attributes, why, "UnsupportedPlatform")
+        if shortages := _shortages(pod, node):
+            why = f"node didn't have enough allocatable resources: {'; '.join(shortages)}"
+            raise _refusal(attributes, why, "NodeCapacity")
+
+
+def _shortages(pod: Object, node: Object) -> list[str]:
+    """Describe each request of the pod that exceeds all that the node can allocate, in millicores or bytes."""
+    requests = podresources.pod_requests(pod)
+    shortages = []
+    for name in ("cpu", "memory"):
+        allocatable = quantity.parse(((node.get("status") or {}).get("allocatable") or {}).get(name, "0"))
+        if name in requests and requests[name] > allocatable:
+            wanted, most = (q.milli_value if name == "cpu" else q.value for q in (requests[name], allocatable))
+            shortages.append(f"{name}, requested: {wanted}, allocatable: {most}")
+    return shortages
+
+
+def _refusal(attributes: Attributes, why: str, cause: str) -> StatusError:
+    """Return the 403, with the cause by which an autoscaler knows that it must recreate the pod."""
+    error = attributes.forbidden(why)
+    error.details = {**(error.details or {}), "causes": [{"reason": cause}]}
+    return error

@@ -1,0 +1,216 @@
+"""The strategies of webhook configurations and admission policies. Upstream: ``pkg/registry/admissionregistration``."""
+
+import re
+from collections.abc import Sequence
+
+from minik8s.api.validation.admission_rules import validate_policy, validate_policy_binding, validate_webhooks
+from minik8s.api.validation.conditions import validate_conditions
+from minik8s.api.validation.mutation_rules import validate_mutating_binding, validate_mutating_policy
+from minik8s.api.validation.objectmeta import keep_for_status
+from minik8s.api.validation.objectmeta import validate_update as validate_metadata_update
+from minik8s.apimachinery.errors import FieldError, invalid_value, required
+from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.table import Column, at
+from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
+
+# --- webhooks ---------------------------------------------------------------------------------------------------
+
+
+class WebhooksStrategy(Strategy):
+    allow_unconditional_update = False
+    columns = (
+        NAME,
+        Column("Webhooks", at("webhooks", (), len), "integer", description="The number of webhooks."),
+        AGE,
+    )
+
+    def default(self, obj: Object) -> None:
+        for webhook in obj.get("webhooks") or ():
+            webhook.setdefault("failurePolicy", "Fail")
+            webhook.setdefault("matchPolicy", "Equivalent")
+            webhook.setdefault("namespaceSelector", {})
+            webhook.setdefault("objectSelector", {})
+            webhook.setdefault("timeoutSeconds", 10)
+            if obj.get("kind") == "MutatingWebhookConfiguration":
+                webhook.setdefault("reinvocationPolicy", "Never")
+            service = (webhook.get("clientConfig") or {}).get("service")
+            if service is not None:
+                service.setdefault("port", 443)
+            for rule in webhook.get("rules") or ():
+                rule.setdefault("scope", "*")
+
+    def prepare_for_create(self, obj: Object) -> None:
+        obj["metadata"]["generation"] = 1
+
+    def prepare_for_update(self, new: Object, old: Object) -> None:
+        if self.differs(new.get("webhooks"), old.get("webhooks"), "webhooks"):
+            new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        webhooks = obj.get("webhooks") or []
+        return validate_webhooks(webhooks) or _match_condition_errors(webhooks, [])
+
+    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+        errors = validate_metadata_update(new["metadata"], old["metadata"])
+        webhooks = new.get("webhooks") or []
+        stored = old.get("webhooks") or []
+        return errors + (validate_webhooks(webhooks, stored) or _match_condition_errors(webhooks, stored))
+
+
+def _match_condition_errors(webhooks: Sequence[Object], stored: Sequence[Object]) -> list[FieldError]:
+    """Return errors for webhook match conditions that do not compile, except those already stored."""
+    stored_conditions = [webhook.get("matchConditions") or [] for webhook in stored]
+    errors: list[FieldError] = []
+    for i, webhook in enumerate(webhooks):
+        conditions = webhook.get("matchConditions") or []
+        if conditions and conditions not in stored_conditions:
+            from minik8s.apiserver.admission.compilation import compile_errors_of_conditions  # loads the type checker
+
+            errors += compile_errors_of_conditions(conditions, f"webhooks[{i}].matchConditions")
+    return errors
+
+
+# --- admission policies -----------------------------------------------------------------------------------------
+
+
+def _default_match(constraints: Object | None) -> None:
+    if constraints is None:
+        return
+    constraints.setdefault("matchPolicy", "Equivalent")
+    constraints.setdefault("namespaceSelector", {})
+    constraints.setdefault("objectSelector", {})
+    for field in ("resourceRules", "excludeResourceRules"):
+        for rule in constraints.get(field) or ():
+            rule.setdefault("scope", "*")
+
+
+def _param_kind_cell(kind: Object) -> str:
+    return f"{kind.get('apiVersion', '')}/{kind.get('kind', '')}" if kind else "<unset>"
+
+
+def _param_ref_cell(reference: Object) -> str:
+    if not reference:
+        return "<unset>"
+    return "/".join(p for p in (reference.get("namespace"), reference.get("name")) if p) or "*"
+
+
+_PARAM_KIND = Column(
+    "ParamKind", at("spec.paramKind", {}, _param_kind_cell), description="The kind of the policy's parameters."
+)
+
+
+class _PolicyStrategy(Strategy):
+    allow_unconditional_update = False
+    has_generation = True
+
+    def default(self, obj: Object) -> None:
+        spec = obj.setdefault("spec", {})
+        spec.setdefault("failurePolicy", "Fail")
+        _default_match(spec.get("matchConstraints"))
+
+
+class MutatingPolicyStrategy(_PolicyStrategy):
+    columns = (
+        NAME,
+        Column("Mutations", at("spec.mutations", (), len), "integer", description="The number of mutations."),
+        _PARAM_KIND,
+        AGE,
+    )
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        errors = validate_mutating_policy(obj["spec"], "spec")
+        if errors:
+            return errors
+        from minik8s.apiserver.admission.compilation import compile_errors_of_mutating_policy  # loads the type checker
+
+        return compile_errors_of_mutating_policy(obj["spec"], "spec")
+
+
+class AdmissionPolicyStrategy(_PolicyStrategy):
+    has_status = True
+    columns = (
+        NAME,
+        Column("Validations", at("spec.validations", (), len), "integer", description="The number of validations."),
+        _PARAM_KIND,
+        AGE,
+    )
+
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        super().prepare_for_status_update(new, old)
+        keep_for_status(new["metadata"], old["metadata"])
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        errors = validate_policy(obj["spec"], obj["metadata"].get("name", ""), "spec")
+        if errors:
+            return errors
+        from minik8s.apiserver.admission.compilation import compile_errors_of_policy  # loads the type checker
+
+        return compile_errors_of_policy(obj["spec"], "spec")
+
+    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+        status = new.get("status") or {}
+        errors = []
+        for i, warning in enumerate((status.get("typeChecking") or {}).get("expressionWarnings") or ()):
+            path = f"status.typeChecking.expressionWarnings[{i}]"
+            if not warning.get("warning"):
+                errors.append(required(f"{path}.warning"))
+            errors += _validate_field_ref(warning.get("fieldRef", "").strip(), f"{path}.fieldRef")
+        return errors + validate_conditions(status.get("conditions") or [], "status.conditions")
+
+    def before_create(self, obj: Object, now: str | None = None) -> None:
+        super().before_create(obj, now)
+        _check_types(obj)
+
+    def before_update(self, new: Object, old: Object) -> None:
+        super().before_update(new, old)
+        if new["metadata"].get("generation") != old["metadata"].get("generation"):
+            _check_types(new)
+
+
+def _check_types(policy: Object) -> None:
+    """Write type-checking warnings into the policy's status. Upstream's controller manager does this asynchronously."""
+    from minik8s.apiserver.admission.policies.typechecking import expression_warnings  # loads the type checker
+
+    warnings = expression_warnings(policy["spec"])
+    policy["status"] = {
+        **policy.get("status", {}),
+        "observedGeneration": policy["metadata"]["generation"],
+        "typeChecking": {"expressionWarnings": warnings} if warnings else {},
+    }
+
+
+class AdmissionPolicyBindingStrategy(Strategy):
+    allow_unconditional_update = False
+    has_generation = True
+    columns = (
+        NAME,
+        Column("PolicyName", at("spec.policyName"), description="The bound policy."),
+        Column(
+            "ParamRef", at("spec.paramRef", {}, _param_ref_cell), description="The parameters passed to the policy."
+        ),
+        AGE,
+    )
+
+    def default(self, obj: Object) -> None:
+        _default_match(obj.setdefault("spec", {}).get("matchResources"))
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        return validate_policy_binding(obj["spec"], "spec")
+
+
+class MutatingBindingStrategy(AdmissionPolicyBindingStrategy):
+    def rules(self, obj: Object) -> list[FieldError]:
+        return validate_mutating_binding(obj["spec"], "spec")
+
+
+def _validate_field_ref(text: str, path: str) -> list[FieldError]:
+    from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError  # rarely needed
+
+    if not text:
+        return [required(path)]
+    try:
+        # Go's parser takes a bare word, such as the usual ``spec``, for an identifier.
+        JSONPath("{" + re.sub(r"(?<![^ ])(?=[A-Za-z_])", ".", text) + "}")
+    except JSONPathError as error:
+        return [invalid_value(path, text, f"invalid JSONPath: {error}")]
+    return []

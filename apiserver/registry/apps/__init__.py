@@ -1,0 +1,1 @@
+"""The strategies of the group ``apps``. Upstream: ``pkg/registry/apps``."""

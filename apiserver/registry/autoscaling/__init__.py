@@ -1,0 +1,1 @@
+"""The strategy of the group ``autoscaling``. Upstream: ``pkg/registry/autoscaling``."""

@@ -1,0 +1,1 @@
+"""The strategies of the group ``batch``. Upstream: ``pkg/registry/batch``."""

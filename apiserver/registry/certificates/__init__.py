@@ -1,0 +1,1 @@
+"""The strategies of the group ``certificates.k8s.io``. Upstream: ``pkg/registry/certificates``."""

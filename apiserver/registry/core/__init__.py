@@ -1,0 +1,1 @@
+"""The strategies of the core group's kinds. Upstream: ``pkg/registry/core``."""

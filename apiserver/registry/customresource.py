@@ -1,0 +1,97 @@
+"""The strategy of CustomResourceDefinitions: defaults, columns and deletion.
+
+Their validation is in ``extensions.validation``, which is imported when one is written.
+"""
+
+from minik8s.api.validation import objectmeta
+from minik8s.apimachinery import meta, names
+from minik8s.apimachinery.errors import FieldError
+from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.table import Column
+from minik8s.apiserver.registry.strategy import NAME, Strategy
+from minik8s.util.world import current_world
+
+#: Keeps a deleted CRD until its custom resources are gone.
+CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
+
+
+def _created_cell(obj: Object, now: float) -> str:
+    return str(obj["metadata"].get("creationTimestamp") or "0001-01-01T00:00:00Z")
+
+
+def _record_storage_version(obj: Object) -> None:
+    """Add the CRD's storage version to ``status.storedVersions``."""
+    stored = obj.setdefault("status", {}).setdefault("storedVersions", [])
+    versions = obj["spec"].get("versions") or ()
+    version = next((entry.get("name", "") for entry in versions if entry.get("storage")), "")
+    if version and version not in stored:
+        stored.append(version)
+
+
+class CustomResourceDefinitionStrategy(Strategy):
+    has_status = True
+    has_generation = True
+    allow_unconditional_update = False
+    columns = (NAME, Column("Created At", _created_cell, "date", description=objectmeta.CREATED_DESCRIPTION))
+
+    def default(self, obj: Object) -> None:
+        spec = obj["spec"]
+        crd_names = spec.setdefault("names", {})
+        if kind := crd_names.get("kind"):
+            crd_names["singular"] = crd_names.get("singular") or kind.lower()
+            crd_names["listKind"] = crd_names.get("listKind") or f"{kind}List"
+        conversion = spec.setdefault("conversion", {"strategy": "None"})
+        service = ((conversion.get("webhook") or {}).get("clientConfig") or {}).get("service")
+        if service is not None:
+            service.setdefault("port", 443)
+        if not (obj.get("status") or {}).get("storedVersions"):
+            _record_storage_version(obj)
+
+    def prepare_for_create(self, obj: Object) -> None:
+        super().prepare_for_create(obj)
+        _record_storage_version(obj)
+
+    def prepare_for_update(self, new: Object, old: Object) -> None:
+        super().prepare_for_update(new, old)
+        stored_versions = list(old["status"].get("storedVersions") or ())
+        new["status"] = {**old["status"], "storedVersions": stored_versions}
+        _record_storage_version(new)
+
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        super().prepare_for_status_update(new, old)
+        objectmeta.keep_for_status(new["metadata"], old["metadata"])
+
+    def before_delete(self, obj: Object) -> None:
+        if meta.is_deleting(obj):
+            return
+        meta.add_finalizer(obj, CLEANUP_FINALIZER)
+        message = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon"
+        condition = {"type": "Terminating", "status": "True", "reason": "InstanceDeletionPending", "message": message}
+        meta.set_condition(obj.setdefault("status", {}), condition, meta.format_time(current_world().time()))
+
+    def validate(self, obj: Object) -> list[FieldError]:
+        spec = obj["spec"]
+        expected = f"{(spec.get('names') or {}).get('plural', '')}.{spec.get('group', '')}"
+
+        def validate_name(name: str, prefix: bool) -> list[str]:
+            problems = names.dns1123_subdomain(names.mask_trailing_dash(name) if prefix else name)
+            if name != expected:
+                return [*problems, 'must be spec.names.plural+"."+spec.group']
+            return problems
+
+        return objectmeta.validate(obj["metadata"], False, validate_name) + self.rules(obj)
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        from minik8s.apiserver.extensions import validation
+
+        return validation.validate(obj)
+
+    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+        from minik8s.apiserver.extensions import validation
+
+        return objectmeta.validate_update(new["metadata"], old["metadata"]) + validation.validate(new, old)
+
+    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+        from minik8s.apiserver.extensions import validation
+
+        return validation.validate_names((new.get("status") or {}).get("acceptedNames") or {}, "status.acceptedNames")

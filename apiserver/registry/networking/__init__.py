@@ -1,0 +1,1 @@
+"""The strategies of the group ``networking.k8s.io``. Upstream: ``pkg/registry/networking``."""

@@ -1,0 +1,223 @@
+"""The strategies of NetworkPolicies, ServiceCIDRs and IPAddresses."""
+
+import ipaddress
+from collections.abc import Iterator
+
+from minik8s.api.validation import objectmeta
+from minik8s.api.validation.address_rules import validate_cidr, validate_ip, warn_of_cidr
+from minik8s.api.validation.objectmeta import IMMUTABLE
+from minik8s.api.validation.rules import Field, Items, Table
+from minik8s.apimachinery import names
+from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.selectors import validate_label_selector
+from minik8s.apimachinery.table import Column, at
+from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
+from minik8s.apiserver.registry.templated import selector_cell
+
+_DIRECTIONS = ("Ingress", "Egress")
+_POLICY_PROTOCOLS = ("TCP", "UDP", "SCTP")
+
+
+# --- NetworkPolicy ----------------------------------------------------------------------------------------------
+
+
+class NetworkPolicyStrategy(Strategy):
+    has_generation = True
+    columns = (
+        NAME,
+        Column(
+            "Pod-Selector",
+            at("spec.podSelector", {}, selector_cell),
+            description="The pods that the policy applies to.",
+        ),
+        AGE,
+    )
+
+    def default(self, obj: Object) -> None:
+        spec = obj.setdefault("spec", {})
+        spec.setdefault("podSelector", {})
+        if not spec.get("policyTypes"):
+            spec["policyTypes"] = ["Ingress", "Egress"] if spec.get("egress") else ["Ingress"]
+        for rule in (*(spec.get("ingress") or ()), *(spec.get("egress") or ())):
+            for port in rule.get("ports") or ():
+                port.setdefault("protocol", "TCP")
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        spec = obj["spec"]
+        errors = validate_label_selector(spec.get("podSelector"), "spec.podSelector")
+        for direction, peers_field in (("ingress", "from"), ("egress", "to")):
+            for i, rule in enumerate(spec.get(direction) or ()):
+                errors += _validate_policy_rule(rule, peers_field, f"spec.{direction}[{i}]")
+        kinds = spec.get("policyTypes") or ()
+        if len(kinds) > len(_DIRECTIONS):
+            return [*errors, invalid_value("spec.policyTypes", kinds, "may not specify more than two policyTypes")]
+        return errors + Items("policyTypes", choices=_DIRECTIONS)(spec, "spec")
+
+    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+        warnings = []
+        for block, path in _ip_blocks(obj):
+            warnings += warn_of_cidr(block["cidr"], f"{path}.cidr")
+            for i, excepted in enumerate(block.get("except") or ()):
+                warnings += warn_of_cidr(excepted, f"{path}.except[{i}]")
+        return warnings
+
+
+def _ip_blocks(policy: Object) -> Iterator[tuple[Object, str]]:
+    """Yield each ``ipBlock`` of a NetworkPolicy with its field path."""
+    for direction, peers_field in (("ingress", "from"), ("egress", "to")):
+        for i, rule in enumerate(policy["spec"].get(direction) or ()):
+            for j, peer in enumerate(rule.get(peers_field) or ()):
+                if "ipBlock" in peer:
+                    yield peer["ipBlock"], f"spec.{direction}[{i}].{peers_field}[{j}].ipBlock"
+
+
+def _validate_policy_rule(rule: Object, peers_field: str, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
+    for i, port in enumerate(rule.get("ports") or ()):
+        errors += _validate_policy_port(port, f"{path}.ports[{i}]")
+    for i, peer in enumerate(rule.get(peers_field) or ()):
+        item_path = f"{path}.{peers_field}[{i}]"
+        for kind in ("podSelector", "namespaceSelector"):
+            errors += validate_label_selector(peer.get(kind), f"{item_path}.{kind}")
+        if "ipBlock" in peer:
+            errors += _validate_ip_block(peer["ipBlock"], f"{item_path}.ipBlock")
+        peer_kinds = [k for k in ("podSelector", "namespaceSelector", "ipBlock") if k in peer]
+        if not peer_kinds:
+            errors.append(required(item_path, "must specify a peer"))
+        elif "ipBlock" in peer_kinds and len(peer_kinds) > 1:
+            errors.append(forbidden_field(item_path, "may not specify both ipBlock and another peer"))
+    return errors
+
+
+def _validate_policy_port(port: Object, path: str) -> list[FieldError]:
+    """Validate a rule's port: a name, a number, or a range from ``port`` to ``endPort``."""
+    errors: list[FieldError] = []
+    number = port.get("port")
+    end_port = port.get("endPort")
+    if port.get("protocol", "TCP") not in _POLICY_PROTOCOLS:
+        errors.append(not_supported(f"{path}.protocol", port["protocol"], _POLICY_PROTOCOLS))
+    if isinstance(number, int):
+        errors += [invalid_value(f"{path}.port", number, problem) for problem in names.port_number(number)]
+        if end_port is not None:
+            if end_port < number:
+                errors.append(invalid_value(f"{path}.endPort", end_port, "must be greater than or equal to `port`"))
+            errors += [invalid_value(f"{path}.endPort", end_port, problem) for problem in names.port_number(end_port)]
+        return errors
+    if end_port is not None:
+        why = "is not specified" if number is None else "is non-numeric"
+        errors.append(invalid_value(f"{path}.endPort", end_port, f"may not be specified when `port` {why}"))
+    if number is not None:
+        errors += [invalid_value(f"{path}.port", number, problem) for problem in names.port_name(number)]
+    return errors
+
+
+def _validate_ip_block(block: Object, path: str) -> list[FieldError]:
+    if not block.get("cidr"):
+        return [required(f"{path}.cidr")]
+    errors = validate_cidr(block["cidr"], f"{path}.cidr")
+    if errors:
+        return errors
+    network = ipaddress.ip_network(block["cidr"], strict=False)
+    for i, text in enumerate(block.get("except") or ()):
+        item_path = f"{path}.except[{i}]"
+        if cidr_errors := validate_cidr(text, item_path):
+            errors += cidr_errors
+            continue
+        excepted = ipaddress.ip_interface(text)
+        if excepted.ip not in network or excepted.network.prefixlen <= network.prefixlen:
+            errors.append(invalid_value(item_path, text, "must be a strict subset of `cidr`"))
+    return errors
+
+
+# --- addresses --------------------------------------------------------------------------------------------------
+
+
+class ServiceCIDRStrategy(Strategy):
+    has_status = True
+    columns = (
+        NAME,
+        Column("CIDRs", at("spec.cidrs", (), ",".join), description="The address ranges for Services."),
+        AGE,
+    )
+
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        super().prepare_for_status_update(new, old)
+        objectmeta.keep_for_status(new["metadata"], old["metadata"])
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        return _validate_cidrs((obj.get("spec") or {}).get("cidrs") or [])
+
+    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+        """Validate an update. The CIDRs are immutable, except that a second one may be added for dual-stack."""
+        errors = objectmeta.validate_update(new["metadata"], old["metadata"])
+        new_cidrs = (new.get("spec") or {}).get("cidrs") or []
+        old_cidrs = (old.get("spec") or {}).get("cidrs") or []
+        adds_family = len(old_cidrs) == 1 and len(new_cidrs) == 2
+        if len(new_cidrs) != len(old_cidrs) and not adds_family:
+            return [*errors, invalid_value("spec.cidrs", new_cidrs or None, IMMUTABLE)]
+        for i, cidr in enumerate(old_cidrs):
+            if new_cidrs[i] != cidr:
+                errors.append(invalid_value(f"spec.cidrs[{i}]", new_cidrs[i], IMMUTABLE))
+        if adds_family:
+            errors += _validate_cidrs(new_cidrs)
+        return errors
+
+
+def _validate_cidrs(cidrs: list[str]) -> list[FieldError]:
+    if not cidrs:
+        return [required("spec.cidrs", "at least one CIDR required")]
+    if len(cidrs) > 2:
+        return [invalid_value("spec.cidrs", {"cidrs": list(cidrs)}, "may only hold up to 2 values")]
+    errors: list[FieldError] = []
+    for i, cidr in enumerate(cidrs):
+        errors += _validate_canonical_cidr(cidr, f"spec.cidrs[{i}]")
+    if not errors and len({ipaddress.ip_network(c).version for c in cidrs}) < len(cidrs):
+        detail = "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64"
+        errors.append(invalid_value("spec.cidrs", cidrs, detail))
+    return errors
+
+
+def _validate_canonical_cidr(cidr: str, path: str) -> list[FieldError]:
+    errors = validate_cidr(cidr, path)
+    if errors:
+        return errors
+    canonical = str(ipaddress.ip_network(cidr))
+    return [] if cidr == canonical else [invalid_value(path, cidr, f'must be in canonical form ("{canonical}")')]
+
+
+def _parent_cell(parent: Object) -> str:
+    resource = ".".join(parent[field] for field in ("resource", "group") if parent.get(field))
+    return "/".join(part for part in (resource, parent.get("namespace"), parent.get("name")) if part)
+
+
+_PARENT = Table(
+    Field("group", form=names.dns1123_subdomain),
+    Field("resource", need=True, form=names.path_segment_name),
+    Field("name", need=True, form=names.path_segment_name),
+    Field("namespace", form=names.path_segment_name),
+)
+
+
+class IPAddressStrategy(Strategy):
+    columns = (
+        NAME,
+        Column("ParentRef", at("spec.parentRef", {}, _parent_cell), description="The object that has the address."),
+        AGE,
+    )
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        parent = (obj.get("spec") or {}).get("parentRef")
+        if parent is None:
+            return [required("spec.parentRef")]
+        return _PARENT(parent, "spec.parentRef")
+
+    def validate_name(self, name: str, prefix: bool) -> list[str]:
+        if ip_errors := validate_ip(name, ""):
+            return [ip_errors[0].detail]
+        canonical = str(ipaddress.ip_address(name))
+        return [] if name == canonical else [f'must be in canonical form ("{canonical}")']
+
+    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+        errors = objectmeta.validate_update(new["metadata"], old["metadata"])
+        return errors + self.immutable(new, old, "spec.parentRef")

@@ -1,0 +1,253 @@
+"""The strategies of StorageClasses, VolumeAttachments and the CSI kinds."""
+
+from collections.abc import Sequence
+
+from minik8s.api.validation.csi_rules import (
+    validate_attachment,
+    validate_capacity,
+    validate_capacity_update,
+    validate_csi_node,
+    validate_csi_node_update,
+    validate_driver,
+    validate_driver_update,
+    validate_new_attachment,
+)
+from minik8s.api.validation.objectmeta import keep_for_status
+from minik8s.api.validation.rules import Field, Table
+from minik8s.api.validation.storage_class_rules import validate_parameters, validate_topologies
+from minik8s.apimachinery import names
+from minik8s.apimachinery.errors import (
+    FieldError,
+    forbidden_field,
+    not_supported,
+)
+from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.table import Column, at
+from minik8s.apiserver.registry.core.node_labels import DEPRECATIONS
+from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
+
+_DEFAULT_CLASS = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
+
+
+def _provisioner_problems(name: str) -> list[str]:
+    return names.qualified_name(name.lower())
+
+
+def _name_cell(obj: Object, now: float) -> str:
+    annotations = obj["metadata"].get("annotations") or {}
+    is_default = any(annotations.get(key) == "true" for key in _DEFAULT_CLASS)
+    return obj["metadata"].get("name", "") + (" (default)" if is_default else "")
+
+
+def _validate_class_reclaim_policy(storage_class: Object, path: str) -> list[FieldError]:
+    policy = storage_class.get("reclaimPolicy")
+    policies = ("Delete", "Retain")
+    return [not_supported("reclaimPolicy", policy, policies)] if policy and policy not in policies else []
+
+
+class StorageClassStrategy(Strategy):
+    table = Table(
+        Field("provisioner", need=True, form=_provisioner_problems),
+        Field("parameters", rule=validate_parameters),
+        _validate_class_reclaim_policy,
+        Field("volumeBindingMode", choices=("Immediate", "WaitForFirstConsumer")),
+        Field("allowedTopologies", rule=validate_topologies),
+    )
+    columns = (
+        NAME._replace(cell=_name_cell),
+        Column("Provisioner", at("provisioner"), description="The provisioner that creates volumes."),
+        Column(
+            "ReclaimPolicy",
+            lambda obj, now: obj.get("reclaimPolicy", "Delete"),
+            description="The reclaim policy of new volumes.",
+        ),
+        Column(
+            "VolumeBindingMode",
+            lambda obj, now: obj.get("volumeBindingMode", "Immediate"),
+            description="Whether binding waits for a pod.",
+        ),
+        Column("AllowVolumeExpansion", at("allowVolumeExpansion", False), description="Whether claims can grow."),
+        AGE,
+    )
+
+    def default(self, obj: Object) -> None:
+        obj.setdefault("reclaimPolicy", "Delete")
+        obj.setdefault("volumeBindingMode", "Immediate")
+
+    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+        errors = [
+            forbidden_field(f, f"updates to {f} are forbidden.")
+            for f in ("parameters", "provisioner", "reclaimPolicy")
+            if self.differs(new.get(f), old.get(f), f)
+        ]
+        return errors + self.immutable(new, old, "volumeBindingMode")
+
+    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+        return [
+            f"allowedTopologies[{i}].matchLabelExpressions[{j}].key: {DEPRECATIONS[expression['key']]}"
+            for i, term in enumerate(obj.get("allowedTopologies") or ())
+            for j, expression in enumerate(term.get("matchLabelExpressions") or ())
+            if expression["key"] in DEPRECATIONS
+        ]
+
+
+class VolumeAttributesClassStrategy(Strategy):
+    table = Table(
+        Field("driverName", need=True, form=_provisioner_problems),
+        Field("parameters", need="must contain at least one key/value pair", rule=validate_parameters),
+    )
+    columns = (
+        NAME,
+        Column("DriverName", at("driverName"), description="The CSI driver that applies the attributes."),
+        AGE,
+    )
+
+    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+        changed = (f for f in ("driverName", "parameters") if self.differs(new.get(f), old.get(f), f))
+        return [forbidden_field(field, f"updates to {field} are forbidden.") for field in changed]
+
+
+class VolumeAttachmentStrategy(Strategy):
+    allow_unconditional_update = False
+    has_status = True
+    columns = (
+        NAME,
+        Column("Attacher", at("spec.attacher"), description="The driver that attaches the volume."),
+        Column("PV", at("spec.source.persistentVolumeName"), description="The PersistentVolume to attach."),
+        Column("Node", at("spec.nodeName"), description="The node to attach it to."),
+        Column("Attached", at("status.attached", False), "boolean", description="Whether the volume is attached."),
+        AGE,
+    )
+
+    def prepare_for_create(self, obj: Object) -> None:
+        obj["status"] = {"attached": False}
+
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        super().prepare_for_status_update(new, old)
+        keep_for_status(new["metadata"], old["metadata"])
+
+    def validate(self, obj: Object) -> list[FieldError]:
+        return super().validate(obj) + validate_new_attachment(obj)
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        return validate_attachment(obj)
+
+    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+        return self.immutable(new, old, "spec")
+
+    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+        return validate_attachment(new)
+
+
+def _audiences_cell(tokens: Sequence[Object]) -> str:
+    return ",".join(t.get("audience", "") for t in tokens) or "<unset>"
+
+
+class CSIDriverStrategy(Strategy):
+    allow_unconditional_update = False
+    columns = (
+        NAME,
+        Column(
+            "AttachRequired",
+            at("spec", {}, lambda spec: spec.get("attachRequired", True)),
+            "boolean",
+            description="Whether volumes are attached before mounting.",
+        ),
+        Column(
+            "PodInfoOnMount",
+            at("spec.podInfoOnMount", False),
+            "boolean",
+            description="Whether the driver gets pod details when mounting.",
+        ),
+        Column(
+            "StorageCapacity",
+            at("spec.storageCapacity", False),
+            "boolean",
+            description="Whether the scheduler considers the driver's capacity.",
+        ),
+        Column(
+            "TokenRequests",
+            at("spec.tokenRequests", (), _audiences_cell),
+            description="The audiences of the tokens passed to the driver.",
+        ),
+        Column(
+            "RequiresRepublish",
+            at("spec.requiresRepublish", False),
+            "boolean",
+            description="Whether mounted volumes are published again periodically.",
+        ),
+        Column(
+            "Modes",
+            at("spec.volumeLifecycleModes", ("<none>",), ",".join),
+            description="The supported volume lifecycles.",
+        ),
+        AGE,
+    )
+
+    def default(self, obj: Object) -> None:
+        spec = obj.setdefault("spec", {})
+        spec.setdefault("attachRequired", True)
+        for field in (
+            "podInfoOnMount",
+            "storageCapacity",
+            "requiresRepublish",
+            "seLinuxMount",
+            "preventPodSchedulingIfMissing",
+        ):
+            spec.setdefault(field, False)
+        if not spec.get("volumeLifecycleModes"):
+            spec["volumeLifecycleModes"] = ["Persistent"]
+        spec.setdefault("fsGroupPolicy", "ReadWriteOnceWithFSType")
+
+    def prepare_for_update(self, new: Object, old: Object) -> None:
+        """Increment the generation when the spec changes. As upstream, a new CSIDriver has none."""
+        if self.differs(new["spec"], old["spec"], "spec"):
+            new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        return validate_driver(obj["spec"], "spec")
+
+    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+        tokens = obj["spec"].get("tokenRequests")
+        is_unchanged = old is not None and old["spec"].get("tokenRequests") == tokens
+        if not tokens or is_unchanged or "serviceAccountTokenInSecrets" in obj["spec"]:
+            return []
+        return [
+            "spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent "
+            "possible logging of tokens in volume attributes"
+        ]
+
+    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+        return validate_driver_update(new["spec"], old["spec"], "spec")
+
+
+class CSINodeStrategy(Strategy):
+    allow_unconditional_update = False
+    columns = (
+        NAME,
+        Column("Drivers", at("spec.drivers", (), len), "integer", description="The number of CSI drivers on the node."),
+        AGE,
+    )
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        return validate_csi_node((obj.get("spec") or {}).get("drivers") or [], "spec.drivers")
+
+    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+        drivers = (new.get("spec") or {}).get("drivers") or []
+        old_drivers = (old.get("spec") or {}).get("drivers") or []
+        return validate_csi_node_update(drivers, old_drivers, "spec.drivers")
+
+
+class StorageCapacityStrategy(Strategy):
+    allow_unconditional_update = False
+    columns = (
+        NAME,
+        Column("StorageClassName", at("storageClassName"), description="The StorageClass that the capacity is for."),
+        Column("Capacity", at("capacity"), description="The free capacity."),
+    )
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        return validate_capacity(obj)
+
+    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+        return validate_capacity_update(new, old)

@@ -1,0 +1,1 @@
+"""What several controllers share. Upstream: ``pkg/controller`` and ``pkg/controller/util``."""

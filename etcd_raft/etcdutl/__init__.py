@@ -1,0 +1,1 @@
+"""Reads and writes snapshots in etcd's format. Upstream: etcd's ``etcdutl``."""

@@ -1,0 +1,1 @@
+"""The program that loads, builds, lists and removes a runtime's images: see :mod:`.operations`."""

@@ -1,0 +1,1 @@
+"""A cluster's rules in the host's packet filter, and their return after a reload of its firewall."""

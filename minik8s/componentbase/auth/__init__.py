@@ -1,1 +1,0 @@
-"""How a process proves who it is and whom it trusts: kubeconfigs, TLS files and token keys."""

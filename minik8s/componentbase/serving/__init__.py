@@ -1,0 +1,1 @@
+"""How a component serves HTTP with uvicorn's protocol."""

@@ -1,0 +1,1 @@
+"""Finds a client's server and credentials. Upstream: ``client-go/tools/clientcmd``."""

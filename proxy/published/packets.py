@@ -1,0 +1,108 @@
+"""The few packets that the relay writes itself: a SYN's copy, its refusal, and ICMP's "destination unreachable"."""
+
+import contextlib
+import errno
+import functools
+import socket
+import struct
+
+from minik8s.proxy.userspace.relay import Address
+
+SYN = 0x02
+RST = 0x04
+ACK = 0x10
+FLAGS_OFFSET = 13
+SEQUENCE_NUMBER = slice(4, 8)
+
+IP_PKTINFO = 8
+#: ``struct in_pktinfo``: the interface, the local address, and the header's destination.
+PKTINFO = struct.Struct("=i4s4s")
+
+_TCP_CHECKSUM_OFFSET = 16
+_IP_CHECKSUM_OFFSET = 10
+_ICMP_CHECKSUM_OFFSET = 2
+_IP_HEADER_BYTES = 20
+_VERSION_AND_LENGTH = 0x45
+_TTL = 64
+_SHORTEST_TCP_HEADER = 5 << 4
+_ICMP_UNREACHABLE = 3
+#: The ICMP code that gives a client each error. A firewall's refusal is "administratively prohibited".
+_ICMP_CODES = {
+    errno.ENETUNREACH: 0,
+    errno.EHOSTUNREACH: 1,
+    errno.ENOPROTOOPT: 2,
+    errno.ECONNREFUSED: 3,
+    errno.EHOSTDOWN: 7,
+    errno.EACCES: 13,
+    errno.EPERM: 13,
+}
+#: The socket option that names the ICMP types which a raw socket does not receive.
+_SOL_RAW = 255
+_ICMP_FILTER = 1
+
+Ancillary = list[tuple[int, int, bytes]]
+
+
+def parse_tcp(packet: bytes) -> tuple[Address, Address, bytes]:
+    """Return an IPv4 packet's source, its destination, and its TCP segment."""
+    segment = packet[(packet[0] & 0xF) * 4 :]
+    source_port, destination_port = struct.unpack_from("!HH", segment)
+    return (socket.inet_ntoa(packet[12:16]), source_port), (socket.inet_ntoa(packet[16:20]), destination_port), segment
+
+
+def tcp_packet(source: Address, destination: Address, segment: bytes) -> bytes:
+    """Return an IPv4 packet with the TCP ``segment``, whose ports and checksum are replaced."""
+    addresses = socket.inet_aton(source[0]) + socket.inet_aton(destination[0])
+    pseudo_header = addresses + struct.pack("!HH", socket.IPPROTO_TCP, len(segment))
+    head = struct.pack("!HH", source[1], destination[1]) + segment[4:_TCP_CHECKSUM_OFFSET]
+    tail = segment[_TCP_CHECKSUM_OFFSET + 2 :]
+    checksum = _checksum(pseudo_header + head + tail)
+    return _ip_header(socket.IPPROTO_TCP, addresses, len(segment)) + head + checksum + tail
+
+
+def refusal(syn: bytes) -> bytes:
+    """Return the segment with which a closed port answers the segment ``syn``, without its ports."""
+    acknowledged = (int.from_bytes(syn[SEQUENCE_NUMBER]) + 1) % (1 << 32)
+    return struct.pack("!8xIBB6x", acknowledged, _SHORTEST_TCP_HEADER, RST | ACK)
+
+
+@functools.cache
+def sent_from(address: str) -> Ancillary:
+    """Return the ancillary data that sets a packet's source, by which conntrack recognizes a reply."""
+    return [(socket.SOL_IP, IP_PKTINFO, PKTINFO.pack(0, socket.inet_aton(address), bytes(4)))]
+
+
+class IcmpSender:
+    """Tells clients in this network namespace that their destination is unreachable (RFC 792)."""
+
+    def __init__(self) -> None:
+        self._socket = socket.socket(socket.AF_INET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMP)
+        self._socket.setsockopt(_SOL_RAW, _ICMP_FILTER, -1)
+
+    def close(self) -> None:
+        self._socket.close()
+
+    def report(self, error: int | None, protocol: int, client: Address, relay: Address, rest: bytes) -> None:
+        """Give a client the errno ``error``, if ICMP has it. ``rest`` is the four bytes after its packet's ports."""
+        if error not in _ICMP_CODES:
+            return
+        quoted = struct.pack("!HH", client[1], relay[1]) + rest
+        header = _ip_header(protocol, socket.inet_aton(client[0]) + socket.inet_aton(relay[0]), len(quoted))
+        quoted = _with_checksum(header, _IP_CHECKSUM_OFFSET) + quoted
+        message = struct.pack("!BB6x", _ICMP_UNREACHABLE, _ICMP_CODES[error]) + quoted
+        with contextlib.suppress(OSError):  # the client's next packet has another chance
+            self._socket.sendmsg([_with_checksum(message, _ICMP_CHECKSUM_OFFSET)], sent_from(relay[0]), 0, client)
+
+
+def _ip_header(protocol: int, addresses: bytes, payload_bytes: int) -> bytes:
+    """Return an IPv4 header without its checksum, which the kernel adds to a packet that it sends."""
+    return struct.pack("!BxH4xBB2x", _VERSION_AND_LENGTH, _IP_HEADER_BYTES + payload_bytes, _TTL, protocol) + addresses
+
+
+def _with_checksum(packet: bytes, offset: int) -> bytes:
+    return packet[:offset] + _checksum(packet) + packet[offset + 2 :]
+
+
+def _checksum(data: bytes) -> bytes:
+    """Return the Internet checksum. The one's complement sum of 16-bit words is the value modulo 65535."""
+    return (-int.from_bytes(data + bytes(len(data) % 2)) % 0xFFFF).to_bytes(2)

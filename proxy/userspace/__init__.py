@@ -1,0 +1,1 @@
+"""The userspace mode, which relays connections where the kernel's packet filter cannot be used."""

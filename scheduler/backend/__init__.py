@@ -1,0 +1,1 @@
+"""What the scheduler remembers between cycles. Upstream: ``pkg/scheduler/backend``."""

@@ -1,0 +1,1 @@
+"""The plugins' interface, and the types that it passes. Upstream: ``pkg/scheduler/framework``."""
