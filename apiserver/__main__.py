@@ -5,7 +5,7 @@ import os
 import sys
 
 from minik8s.apiserver import options
-from minik8s.componentbase import lazyimport, logs, process
+from minik8s.componentbase import logs, process
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -22,5 +22,4 @@ def main(argv: list[str] | None = None) -> int:
 
 if __name__ == "__main__":
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")  # the search for them costs time and memory
-    lazyimport.install()
     sys.exit(main())

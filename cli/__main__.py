@@ -8,6 +8,7 @@ import sys
 from minik8s import USE_WSL
 from minik8s.cli.root import run
 from minik8s.cli.table import find
+from minik8s.util.errors import error_text
 
 
 def _use_utf8() -> None:
@@ -42,7 +43,7 @@ def _explain(error: Exception) -> str:
     if isinstance(error, OSError) and error.filename:
         return f"open {error.filename}: {str(error.strerror).lower()}"
     hint = "" if os.environ.get("MK8S_DEBUG") else disk.hint()
-    return f"{str(error) or type(error).__name__}{hint}" if hint else ""
+    return f"{error_text(error)}{hint}" if hint else ""
 
 
 def _drop_unwritable_output() -> None:

@@ -13,11 +13,11 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from minik8s.util.strconv import parse_bool
+
 _LINE = re.compile(r"(?:-(\w), )?--([\w-]+)=(.*?)(?: <(\S+)>)?:(?: +|$)(.*)")
 #: The values that these flags take when given without one.
 _IMPLIED_VALUES = {"dry-run": "unchanged", "cascade": "background", "validate": "strict"}
-_BOOLEANS = dict.fromkeys(("1", "t", "T", "true", "TRUE", "True"), True)
-_BOOLEANS |= dict.fromkeys(("0", "f", "F", "false", "FALSE", "False"), False)
 
 
 class FlagError(Exception):
@@ -60,9 +60,9 @@ class Flag(NamedTuple):
         if isinstance(before, list):
             return before + (_comma_separated(text) if self.default == "[,]" else [text])
         if self.default in ("true", "false"):
-            if text not in _BOOLEANS:
+            if (boolean := parse_bool(text)) is None:
                 raise self._invalid(text, "strconv.ParseBool")
-            return _BOOLEANS[text]
+            return boolean
         if self.default.lstrip("-").isdigit():
             try:
                 return int(text)

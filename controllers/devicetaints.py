@@ -5,6 +5,7 @@
 from collections.abc import Callable
 
 from minik8s.api import resourceclaims
+from minik8s.api.pod import is_terminal
 from minik8s.api.tolerations import matching
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
@@ -12,7 +13,6 @@ from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.util import pods
 from minik8s.controllers.util.podcontrol import evict
 from minik8s.kubeclient import Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 
 
 def _no_execute_taints(slice_: Object) -> dict[str, list[Object]]:
@@ -75,7 +75,7 @@ class DeviceTaintEvictionController(BaseController):
 
     def _pod_changed(self, pod: v1.Pod) -> None:
         if pod["spec"].get("resourceClaims"):
-            self.queue.add(key_of(pod))
+            self.queue.add(meta.key(pod))
 
     def _enqueue_pods(self, claim: Object) -> None:
         if resourceclaims.allocation(claim):
@@ -97,7 +97,7 @@ class DeviceTaintEvictionController(BaseController):
     async def reconcile(self, key: str) -> None:
         since = self._tainted_since.pop(key, {})
         pod = self.pods.get(key)
-        if pod is None or meta.is_deleting(pod) or pods.is_terminal(pod) or not pods.node_name(pod):
+        if pod is None or meta.is_deleting(pod) or is_terminal(pod) or not pods.node_name(pod):
             return
         now = self._steady_clock()
 

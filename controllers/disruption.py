@@ -5,16 +5,15 @@ The API server's eviction subresource decrements that number. Upstream: ``pkg/co
 
 from collections.abc import Iterable
 
+from minik8s.api.pod import is_active, is_ready
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, OwnerReference
 from minik8s.controllers.horizontalpodautoscaler.scale_client import NoTarget, ScaleClient
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.util import pods
 from minik8s.controllers.util.dependents import selector_of
 from minik8s.controllers.util.intorstr import scaled
 from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import ApiError, Informer, ResourceClient, labelindex
-from minik8s.kubeclient.informer import key_of
 
 #: How long an eviction that was allowed may take to show as a deleted pod.
 _DISRUPTION_SECONDS = 120.0
@@ -63,7 +62,7 @@ def status(
         if name in pods_by_name and not meta.is_deleting(pods_by_name[name]) and seconds_left > 0:
             disrupted[name] = when
             recheck = seconds_left if recheck is None else min(recheck, seconds_left)
-    healthy = sum(pods.is_ready(p) and not meta.is_deleting(p) and meta.name(p) not in disrupted for p in selected)
+    healthy = sum(is_ready(p) and not meta.is_deleting(p) and meta.name(p) not in disrupted for p in selected)
     expected, desired = desired_healthy(budget, len(selected), scale)
     allowed = max(0, healthy - desired) if expected > 0 else 0
     new_status: v1.PodDisruptionBudgetStatus = {
@@ -111,7 +110,7 @@ def failed_status(budget: v1.PodDisruptionBudget, message: str, now: float) -> v
 def stale_at(pod: v1.Pod) -> float | None:
     """Return when an active pod's DisruptionTarget condition becomes stale, or None if it has none."""
     condition = meta.get_condition(pod, "DisruptionTarget")
-    if condition is None or condition.get("status") != "True" or not pods.is_active(pod):
+    if condition is None or condition.get("status") != "True" or not is_active(pod):
         return None
     if condition.get("reason") == "TerminationByKubelet":  # the kubelet ends the pod without deleting it
         return None
@@ -140,8 +139,8 @@ class DisruptionController(BaseController):
         self.events = context.recorder("controllermanager")
         self.throttle = SyncThrottle(self.queue)
         labelindex.index_selectors(self.budgets, lambda budget: labelindex.required_labels(selector_of(budget)))
-        self.budgets.on(delete=lambda budget: self.throttle.forget(key_of(budget)))
-        self.budgets.on(lambda b: self.queue.add(key_of(b)), lambda old, new: self.queue.add(key_of(new)))
+        self.budgets.on(delete=lambda budget: self.throttle.forget(meta.key(budget)))
+        self.budgets.on(lambda b: self.queue.add(meta.key(b)), lambda old, new: self.queue.add(meta.key(new)))
         for informer in self.scales.values():
             informer.on(update=self._owner_updated)
         self.pods.on_any(self._watch_disruption)
@@ -149,18 +148,18 @@ class DisruptionController(BaseController):
 
     def _watch_disruption(self, pod: v1.Pod) -> None:
         if stale_at(pod) is not None:
-            self.queue.add(_POD_KEY_PREFIX + key_of(pod))
+            self.queue.add(_POD_KEY_PREFIX + meta.key(pod))
 
     def _owner_updated(self, old: Object, new: Object) -> None:
         if old["spec"].get("replicas") != new["spec"].get("replicas"):
             for budget in self.budgets.by_index("namespace", meta.namespace(new)):
-                self.queue.add(key_of(budget))
+                self.queue.add(meta.key(budget))
 
     def _enqueue_budgets(self, pod: v1.Pod) -> None:
         candidates = labelindex.may_select(self.budgets, pod)
         budgets = [budget for budget in candidates if selector_of(budget).matches(meta.labels(pod))]
         for budget in budgets:
-            self.throttle.add(key_of(budget), (budget.get("status") or {}).get("expectedPods") or 0)
+            self.throttle.add(meta.key(budget), (budget.get("status") or {}).get("expectedPods") or 0)
         if len(budgets) > 1:  # the API server refuses to evict such a pod
             message = f'Pod "{meta.namespace(pod)}"/"{meta.name(pod)}" matches multiple PodDisruptionBudgets.'
             self.events.event(pod, "Warning", "MultiplePodDisruptionBudgets", message)
@@ -227,7 +226,7 @@ class DisruptionController(BaseController):
         expired = disrupted.keys() - (new_status.get("disruptedPods") or {}).keys()
         for pod in selected if expired else ():
             if meta.name(pod) in expired and not meta.is_deleting(pod):
-                message = f"Pod was expected by PDB {key_of(budget)} to be deleted but it wasn't"
+                message = f"Pod was expected by PDB {meta.key(budget)} to be deleted but it wasn't"
                 self.events.event(pod, "Warning", "NotDeleted", message)
 
     async def _scale(self, budget: v1.PodDisruptionBudget, selected: list[v1.Pod]) -> int:
@@ -286,4 +285,4 @@ class DisruptionController(BaseController):
 
 def _budget_inputs(pod: v1.Pod) -> tuple[bool, bool, OwnerReference | None]:
     """Return the facts about a pod that a budget's status depends on, apart from its labels."""
-    return pods.is_ready(pod), meta.is_deleting(pod), meta.controller_of(pod)
+    return is_ready(pod), meta.is_deleting(pod), meta.controller_of(pod)

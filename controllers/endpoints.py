@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterable
 from itertools import chain
 
+from minik8s.api.pod import is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.util import pods
@@ -91,13 +92,13 @@ def subsets(service: v1.Service, members: Iterable[v1.Pod]) -> tuple[list[v1.End
     groups: dict[PortKey, _Addresses] = {}
     for pod in members:
         ip = pod_ip(pod, family)
-        if ip is None or pods.is_terminal(pod) or (meta.is_deleting(pod) and not publish):
+        if ip is None or is_terminal(pod) or (meta.is_deleting(pod) and not publish):
             continue
         ports = port_key(pod, service)
         if not ports and (service["spec"].get("ports") or not is_headless(service)):
             continue
         ready, unready = groups.setdefault(ports, ([], []))
-        addresses = ready if publish or pods.is_ready(pod) else unready
+        addresses = ready if publish or is_ready(pod) else unready
         addresses.append(_address(pod, ip, service))
     groups = _by_port(groups)
     truncated = _truncate(list(groups.values()))

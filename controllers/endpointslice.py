@@ -9,6 +9,7 @@ A ``PortKey`` is a pod's ports for a Service, as sorted tuples of name, protocol
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
+from minik8s.api.pod import is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.controllers.endpoints import (
@@ -25,7 +26,6 @@ from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.util import pods, topologyhints
 from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 
 MAX_ENDPOINTS = 100
 SERVICE_NAME = "kubernetes.io/service-name"
@@ -47,7 +47,7 @@ class Changes:
 
 def endpoint(pod: v1.Pod, ip: str, service: v1.Service, zones: dict[str, str]) -> v1.Endpoint:
     """Build the EndpointSlice endpoint for a pod's address ``ip``. ``zones`` maps node names to their topology zone."""
-    serving = pods.is_ready(pod)
+    serving = is_ready(pod)
     terminating = meta.is_deleting(pod)
     publish = bool(service["spec"].get("publishNotReadyAddresses"))
     entry: v1.Endpoint = {
@@ -93,7 +93,7 @@ def desired(
     groups: dict[tuple[str, PortKey], dict[str, v1.Endpoint]] = {}
     families = ip_families(service)
     for pod in members:
-        if pods.is_terminal(pod):
+        if is_terminal(pod):
             continue
         ports = port_key(pod, service)
         for family in families:
@@ -265,12 +265,12 @@ class EndpointSliceTracker:
     def _on_update(self, old: v1.EndpointSlice, new: v1.EndpointSlice) -> None:
         """Enqueue the slice's Service, unless the update is our own write."""
         for key in dict.fromkeys((*self._service_keys(old), *self._service_keys(new))):
-            if self._pending_versions.get(key, {}).get(key_of(new)) != int(new["metadata"]["resourceVersion"]):
+            if self._pending_versions.get(key, {}).get(meta.key(new)) != int(new["metadata"]["resourceVersion"]):
                 self._queue.add(key)
 
     def _on_delete(self, endpoint_slice: v1.EndpointSlice) -> None:
         for key in self._service_keys(endpoint_slice):
-            self._pending_versions.get(key, {}).pop(key_of(endpoint_slice), None)
+            self._pending_versions.get(key, {}).pop(meta.key(endpoint_slice), None)
             self._queue.add(key)
 
     def slices_of(self, key: str) -> list[v1.EndpointSlice] | None:
@@ -300,7 +300,7 @@ class EndpointSliceTracker:
             for endpoint_slice in changes.update:
                 self._record_version(pending_versions, await self._api.update(endpoint_slice))
             for endpoint_slice in changes.delete:
-                pending_versions.pop(key_of(endpoint_slice), None)
+                pending_versions.pop(meta.key(endpoint_slice), None)
                 await self._api.delete(meta.name(endpoint_slice), meta.namespace(endpoint_slice))
         except ApiError as error:
             if error.namespace_terminating:
@@ -311,7 +311,7 @@ class EndpointSliceTracker:
             self._queue.add_after(key, _STALE_CACHE_DELAY)
 
     def _record_version(self, pending_versions: dict[str, int], endpoint_slice: v1.EndpointSlice) -> None:
-        pending_versions[key_of(endpoint_slice)] = int(endpoint_slice["metadata"]["resourceVersion"])
+        pending_versions[meta.key(endpoint_slice)] = int(endpoint_slice["metadata"]["resourceVersion"])
 
 
 class EndpointSliceController(BaseController):
@@ -335,7 +335,7 @@ class EndpointSliceController(BaseController):
 
     def _rebalance_zones(self, _node: v1.Node) -> None:
         for service in self.services.by_index("topology", "Auto"):
-            self.throttle.add(key_of(service), self.nodes.count())  # its sync looks at every Node
+            self.throttle.add(meta.key(service), self.nodes.count())  # its sync looks at every Node
 
     def _node_added(self, node: v1.Node) -> None:
         self._rebalance_zones(node)
@@ -349,7 +349,7 @@ class EndpointSliceController(BaseController):
 
     def _enqueue_services_on(self, node: v1.Node) -> None:
         for pod in self.pods.on_node(meta.name(node)):
-            for key in sorted(self.members.services_of(key_of(pod))):
+            for key in sorted(self.members.services_of(meta.key(pod))):
                 self.queue.add(key)
 
     async def reconcile(self, key: str) -> None:
@@ -399,10 +399,10 @@ class EndpointSliceController(BaseController):
         try:
             topologyhints.add_hints([entry for entry in entries if entry["conditions"]["ready"]], self.nodes.list())
         except topologyhints.NoHints as reason:
-            self._hinted.discard(key_of(service))
+            self._hinted.discard(meta.key(service))
             self.events.event(service, "Warning", "TopologyAwareHintsDisabled", f"{reason}, addressType: {family}")
             return
-        if key_of(service) not in self._hinted:
-            self._hinted.add(key_of(service))
+        if meta.key(service) not in self._hinted:
+            self._hinted.add(meta.key(service))
             message = f"Topology Aware Hints has been enabled, addressType: {family}"
             self.events.event(service, "Normal", "TopologyAwareHintsEnabled", message)

@@ -8,7 +8,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.volumeprotection import index_claims
 from minik8s.kubeclient import ApiError, Informer
-from minik8s.kubeclient.informer import key_of
+from minik8s.util.errors import error_text
 
 
 class ForeignClaim(Exception):
@@ -43,10 +43,10 @@ class EphemeralVolumeController(BaseController):
 
     def _enqueue_pod(self, pod: v1.Pod) -> None:
         if any("ephemeral" in volume for volume in pod["spec"].get("volumes") or ()):
-            self.queue.add(key_of(pod))
+            self.queue.add(meta.key(pod))
 
     def _claim_deleted(self, claim: Object) -> None:
-        for pod in self.pods.by_index("claim", key_of(claim)):
+        for pod in self.pods.by_index("claim", meta.key(claim)):
             self._enqueue_pod(pod)
 
     async def reconcile(self, key: str) -> None:
@@ -58,7 +58,7 @@ class EphemeralVolumeController(BaseController):
                 try:
                     await self._ensure_claim(pod, volume)
                 except Exception as error:
-                    message = f"ephemeral volume {volume['name']}: {str(error) or type(error).__name__}"
+                    message = f"ephemeral volume {volume['name']}: {error_text(error)}"
                     self.events.event(pod, "Warning", "FailedBinding", message)
                     raise
 

@@ -14,6 +14,7 @@ from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError, Informer, ResourceClient, TransportError
 from minik8s.kubeclient.discovery import ApiResource, preferred_and_stale
 from minik8s.util.backoff import Backoff
+from minik8s.util.errors import error_text
 
 _FIRST, _DEFAULT, _LAST = range(3)
 #: The order of deletion. Pods go first, while the policies and secrets that they rely on still exist. Events go last,
@@ -165,7 +166,7 @@ class NamespaceController(BaseController):
         try:
             resources, stale = await preferred_and_stale(self.client)
         except (ApiError, TransportError) as error:
-            remains.discovery_error = str(error) or type(error).__name__
+            remains.discovery_error = error_text(error)
             return remains
         deletable = [r for r in resources if r.namespaced and "delete" in r.verbs and "list" in r.verbs]
         for stage in (_FIRST, _DEFAULT, _LAST):
@@ -198,7 +199,7 @@ class NamespaceController(BaseController):
             items = (await api.list(namespace))["items"]
         except (ApiError, TransportError) as error:
             if not isinstance(error, ApiError):
-                remains.errors.append(f"{name}: {str(error) or type(error).__name__}")
+                remains.errors.append(f"{name}: {error_text(error)}")
             elif error.code not in (404, 405):
                 remains.errors.append(str(error))
             return

@@ -10,6 +10,7 @@ period.
 import asyncio
 from typing import Any
 
+from minik8s.api.pod import is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.util import pods
@@ -101,11 +102,11 @@ class NodeLifecycleController(BaseController):
         """
         name = pods.node_name(pod)
         node = self.nodes.get(name) if name else None
-        if node is not None and ready_state(node) == "Unknown" and pods.is_ready(pod):
+        if node is not None and ready_state(node) == "Unknown" and is_ready(pod):
             self.queue.add_after(name, delay)
 
     def _pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
-        if pods.is_ready(new) and not pods.is_ready(old):
+        if is_ready(new) and not is_ready(old):
             self._pod_added(new, _REMARK_SECONDS)
 
     async def run(self) -> None:
@@ -215,7 +216,7 @@ class NodeLifecycleController(BaseController):
     async def _mark_pods_not_ready(self, node: str) -> None:
         """Mark the pods of an unresponsive Node not ready, so that Services stop routing to them."""
         for pod in self.pods.on_node(node):
-            if pods.is_ready(pod) and not pods.is_terminal(pod):
+            if is_ready(pod) and not is_terminal(pod):
                 await self._mark_not_ready(pod)
 
     async def _mark_not_ready(self, pod: v1.Pod) -> None:

@@ -6,12 +6,12 @@ and the oldest finished pods beyond ``--terminated-pod-gc-threshold``.
 
 import asyncio
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.util import pods
 from minik8s.controllers.util.nodehealth import ready_state
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 
 _PERIOD = 20.0
 #: How long a Node must be missing before its pods are deleted: it may be registering again.
@@ -52,10 +52,10 @@ class PodGCController(BaseController):
         self.nodes.on(self._node_changed, lambda old, new: self._node_changed(new))
 
     def _pod_changed(self, pod: v1.Pod) -> None:
-        if pods.is_terminal(pod):
-            self._terminated[key_of(pod)] = None
+        if is_terminal(pod):
+            self._terminated[meta.key(pod)] = None
         if self._is_stuck(pod):
-            self.queue.add(key_of(pod))
+            self.queue.add(meta.key(pod))
 
     def _node_changed(self, node: v1.Node) -> None:
         if _is_out_of_service(node):
@@ -72,7 +72,7 @@ class PodGCController(BaseController):
         return not pods.node_name(pod) or (node is not None and _is_out_of_service(node))
 
     def _pod_deleted(self, pod: v1.Pod) -> None:
-        self._terminated.pop(key_of(pod), None)
+        self._terminated.pop(meta.key(pod), None)
 
     async def run(self) -> None:
         await asyncio.gather(*(informer.wait_synced() for informer in self.informers))
@@ -92,12 +92,12 @@ class PodGCController(BaseController):
         for name, since in self._missing_since.items():
             if now - since >= _QUARANTINE:
                 for pod in self.pods.on_node(name):
-                    self.queue.add(key_of(pod))
+                    self.queue.add(meta.key(pod))
 
     def _find_excess(self) -> None:
         ended = [pod for pod in map(self.pods.get, self._terminated) if pod is not None]
         for pod in excess(ended, self.threshold):
-            self.queue.add(key_of(pod))
+            self.queue.add(meta.key(pod))
 
     async def reconcile(self, key: str) -> None:
         pod = self.pods.get(key)
@@ -112,7 +112,7 @@ class PodGCController(BaseController):
                 disrupted_status = pods.disrupted(pod, "DeletionByPodGC", "PodGC: node no longer exists", self.clock())
                 await self._mark_failed(pod, disrupted_status)
                 await self._force_delete(pod)
-        elif pods.is_terminal(pod) and len(self._terminated) > self.threshold > 0:
+        elif is_terminal(pod) and len(self._terminated) > self.threshold > 0:
             await self._force_delete(pod)
 
     async def _node_is_deleted(self, node: str) -> bool:
@@ -126,7 +126,7 @@ class PodGCController(BaseController):
 
     async def _mark_failed(self, pod: v1.Pod, status: v1.PodStatus) -> None:
         """Set the pod's phase to Failed, since a Job may keep its finalizer on the pod until the phase is terminal."""
-        if pods.is_terminal(pod):
+        if is_terminal(pod):
             return
         status = {**status, "phase": "Failed"}
         if generation := pod["metadata"].get("generation"):

@@ -22,7 +22,6 @@ from minik8s.controllers.util.pods import deletion_order
 from minik8s.controllers.util.rejected import replacement_delay
 from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 
 #: The most pods created or deleted in one sync, so that one set does not starve the others.
 BURST = 500
@@ -115,10 +114,10 @@ class ReplicaSetController(BaseController):
     # --- event handlers
 
     def _set_changed(self, owner: v1.ReplicaSet) -> None:
-        self.queue.add(key_of(owner))
+        self.queue.add(meta.key(owner))
 
     def _set_deleted(self, owner: v1.ReplicaSet) -> None:
-        key = key_of(owner)
+        key = meta.key(owner)
         self.expectations.forget(key)
         self.queue.add(key)
 

@@ -5,14 +5,15 @@
 from typing import Any
 
 from minik8s.api import resourceclaims
+from minik8s.api.pod import is_terminal
 from minik8s.api.resourceclaims import FINALIZER, POD_CLAIM
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.util import pods
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
+from minik8s.util.errors import error_text
 
 #: Maximum length of a ``generateName`` prefix, leaving room for the five random characters.
 _MAX_PREFIX_LENGTH = 57
@@ -22,7 +23,7 @@ _CLAIM_KEY_PREFIX = "claim:"
 
 def is_done(pod: v1.Pod) -> bool:
     """Return whether none of the pod's containers is running or will ever run."""
-    return pods.is_terminal(pod) or (meta.is_deleting(pod) and not pods.node_name(pod))
+    return is_terminal(pod) or (meta.is_deleting(pod) and not pods.node_name(pod))
 
 
 def claim_for(pod: v1.Pod, name: str, template: Object) -> Object:
@@ -77,21 +78,21 @@ class ResourceClaimController(BaseController):
     def _pod_changed(self, pod: v1.Pod) -> None:
         if not pod["spec"].get("resourceClaims"):
             return
-        if is_done(pod) or self.pods.get(key_of(pod)) is None:
+        if is_done(pod) or self.pods.get(meta.key(pod)) is None:
             for key in _claims_of(pod):
                 self.queue.add(_CLAIM_KEY_PREFIX + key)
         else:
-            self.queue.add(_POD_KEY_PREFIX + key_of(pod))
+            self.queue.add(_POD_KEY_PREFIX + meta.key(pod))
 
     def _claim_changed(self, claim: Object) -> None:
         if (owner := _pod_of(claim)) is not None:
             self._created.pop((owner["uid"], _entry_of(claim)), None)
-        self.queue.add(_CLAIM_KEY_PREFIX + key_of(claim))
-        for pod in self.pods.by_index("device claim", key_of(claim)):
+        self.queue.add(_CLAIM_KEY_PREFIX + meta.key(claim))
+        for pod in self.pods.by_index("device claim", meta.key(claim)):
             self._pod_changed(pod)
 
     def _enqueue_template_pods(self, template: Object) -> None:
-        for pod in self.pods.by_index("claim template", key_of(template)):
+        for pod in self.pods.by_index("claim template", meta.key(template)):
             self._pod_changed(pod)
 
     async def reconcile(self, key: str) -> None:
@@ -114,7 +115,7 @@ class ResourceClaimController(BaseController):
                 try:
                     claim_names[entry["name"]] = await self._ensure_claim(pod, entry["name"], template)
                 except Exception as error:
-                    message = f"PodResourceClaim {entry['name']}: {str(error) or type(error).__name__}"
+                    message = f"PodResourceClaim {entry['name']}: {error_text(error)}"
                     self.events.event(pod, "Warning", "FailedResourceClaimCreation", message)
                     raise
         reported = {s["name"]: s.get("resourceClaimName") for s in pod["status"].get("resourceClaimStatuses") or ()}
@@ -140,7 +141,7 @@ class ResourceClaimController(BaseController):
                 text = f'resource claim template "{template}": {missing}'
                 raise ApiError(404, {"reason": "NotFound", "message": text})
             claim = await self.api.create(claim_for(pod, name, claim_template))
-            if self.claims.get(key_of(claim)) is None and not self.claims.has_passed(claim):
+            if self.claims.get(meta.key(claim)) is None and not self.claims.has_passed(claim):
                 self._created[meta.uid(pod), name] = claim
             self.claims.expect(claim, self._claim_changed)
         return meta.name(claim)

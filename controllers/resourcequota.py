@@ -16,7 +16,7 @@ from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.util.throttle import batching_delay
 from minik8s.kubeclient import ApiError, Informer, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
-from minik8s.kubeclient.informer import key_of, without_managed_fields
+from minik8s.kubeclient.informer import without_managed_fields
 
 log = logging.getLogger(__name__)
 
@@ -88,20 +88,20 @@ class ResourceQuotaController(BaseController):
     # --- event handlers
 
     def _enqueue_quota(self, quota: Object) -> None:
-        self.queue.add(key_of(quota))
+        self.queue.add(meta.key(quota))
 
     def _quota_updated(self, old: Object, new: Object) -> None:
         old_status = old.get("status") or {}
         new_status = new.get("status") or {}
         if old_status.get("used") != new_status.get("used"):
-            self._changed_at[key_of(new)] = asyncio.get_running_loop().time()
+            self._changed_at[meta.key(new)] = asyncio.get_running_loop().time()
         if (new.get("spec") or {}).get("hard") != new_status.get("hard") or old.get("spec") != new.get("spec"):
-            self.queue.add(key_of(new))
+            self.queue.add(meta.key(new))
             self._close_monitors()
 
     def _quota_deleted(self, quota: Object) -> None:
-        self._changed_at.pop(key_of(quota), None)
-        self._needs_release.discard(key_of(quota))
+        self._changed_at.pop(meta.key(quota), None)
+        self._needs_release.discard(meta.key(quota))
         self._close_monitors()
 
     def _close_monitors(self) -> None:
@@ -138,9 +138,9 @@ class ResourceQuotaController(BaseController):
         """Schedule a recount of the namespace's quotas that limit the evaluator's resources."""
         for quota in self.quotas.by_index("namespace", namespace):
             if evaluator.matching((quota.get("spec") or {}).get("hard") or ()):
-                self._needs_release.add(key_of(quota))
+                self._needs_release.add(meta.key(quota))
                 counted = (informer.count("namespace", namespace) for informer, _ in self._counted.values())
-                self.queue.add_after(key_of(quota), batching_delay(sum(counted)))
+                self.queue.add_after(meta.key(quota), batching_delay(sum(counted)))
 
     # --- sync
 

@@ -13,7 +13,6 @@ from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.tokenkeys import Keys, legacy_claims
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError
-from minik8s.kubeclient.informer import key_of
 
 TYPE = "kubernetes.io/service-account-token"
 _NAME_ANNOTATION = "kubernetes.io/service-account.name"
@@ -32,13 +31,13 @@ class TokensController(BaseController):
         self.secrets = self.watch("v1", "secrets", field_selector=f"type={TYPE}")
         self.accounts = self.watch("v1", "serviceaccounts")
         self.api = self.client.resource("v1", "secrets")
-        self.secrets.on_any(lambda secret: self.queue.add(key_of(secret)))
+        self.secrets.on_any(lambda secret: self.queue.add(meta.key(secret)))
         self.secrets.add_index("account", lambda secret: [f"{meta.namespace(secret)}/{account_name(secret)}"])
         self.accounts.on_any(self._account_changed)
 
     def _account_changed(self, account: Object) -> None:
-        for secret in self.secrets.by_index("account", key_of(account)):
-            self.queue.add(key_of(secret))
+        for secret in self.secrets.by_index("account", meta.key(account)):
+            self.queue.add(meta.key(secret))
 
     async def reconcile(self, key: str) -> None:
         secret = self.secrets.get(key)

@@ -11,7 +11,6 @@ from minik8s.controllers.util import pods
 from minik8s.controllers.util.nodehealth import eviction_time
 from minik8s.controllers.util.podcontrol import evict
 from minik8s.kubeclient import Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 
 
 def _no_execute_taints(node: v1.Node) -> list[v1.Taint]:
@@ -44,12 +43,12 @@ class TaintEvictionController(BaseController):
 
     def _enqueue_pods(self, node: v1.Node) -> None:
         for pod in self.pods.on_node(meta.name(node)):
-            self.queue.add(key_of(pod))
+            self.queue.add(meta.key(pod))
 
     def _pod_added(self, pod: v1.Pod) -> None:
         node = self.nodes.get(pods.node_name(pod))
         if node is not None and _no_execute_taints(node):
-            self.queue.add(key_of(pod))
+            self.queue.add(meta.key(pod))
 
     def _pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
         is_replaced = meta.uid(old) != meta.uid(new)  # while the watch was broken
@@ -60,7 +59,7 @@ class TaintEvictionController(BaseController):
             self._pod_added(new)
 
     def _pod_deleted(self, pod: v1.Pod) -> None:
-        self._deadlines.pop(key_of(pod), None)
+        self._deadlines.pop(meta.key(pod), None)
 
     async def reconcile(self, key: str) -> None:
         pod = self.pods.get(key)

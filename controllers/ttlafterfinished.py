@@ -3,7 +3,6 @@
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 
 
 def expires(job: v1.Job) -> float | None:
@@ -31,7 +30,7 @@ class TTLAfterFinishedController(BaseController):
 
     def _changed(self, job: v1.Job) -> None:
         if not meta.is_deleting(job) and expires(job) is not None:
-            self.queue.add(key_of(job))
+            self.queue.add(meta.key(job))
 
     async def reconcile(self, key: str) -> None:
         job = self.jobs.get(key)

@@ -4,15 +4,14 @@ claim's ``Unused`` condition. Upstream: ``pvcprotection``, ``pvprotection`` and 
 
 import logging
 
+from minik8s.api.pod import is_terminal
 from minik8s.api.resourcequota import attributes_classes
 from minik8s.api.volumes import claims_of
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, has_finalizer
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.controllers.util import pods
 from minik8s.controllers.util.finalizers import add_finalizer, remove_finalizer
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 
 log = logging.getLogger(__name__)
 CLAIM_FINALIZER = "kubernetes.io/pvc-protection"
@@ -65,17 +64,17 @@ class PVCProtectionController(BaseController):
         self.pods.on(self._pod_changed, self._pod_updated, self._pod_changed)
 
     def _enqueue_claim(self, claim: Object) -> None:
-        self.queue.add(key_of(claim))
+        self.queue.add(meta.key(claim))
 
     def _pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
-        if pods.is_terminal(new) != pods.is_terminal(old) or _is_shut_down(new) != _is_shut_down(old):
+        if is_terminal(new) != is_terminal(old) or _is_shut_down(new) != _is_shut_down(old):
             self._pod_changed(new)
 
     def _pod_changed(self, pod: v1.Pod) -> None:
         for name in claims_of(pod).values():
             claim = self.claims.get(f"{meta.namespace(pod)}/{name}")
             if claim is not None:
-                self.queue.add(key_of(claim))
+                self.queue.add(meta.key(claim))
 
     async def reconcile(self, key: str) -> None:
         claim = self.claims.get(key)
@@ -91,8 +90,8 @@ class PVCProtectionController(BaseController):
 
     async def _sync_unused_condition(self, claim: Object) -> None:
         """Record whether an unfinished pod refers to the claim. The transition time says since when none has."""
-        candidates = self.pods.by_index("claim", key_of(claim))
-        is_used = any(_references(pod, claim) and not pods.is_terminal(pod) for pod in candidates)
+        candidates = self.pods.by_index("claim", meta.key(claim))
+        is_used = any(_references(pod, claim) and not is_terminal(pod) for pod in candidates)
         condition: Object = {"type": "Unused", **(_USED if is_used else _UNUSED)}
         old_status = claim.get("status") or {}
         status = {**old_status, "conditions": list(old_status.get("conditions") or ())}
@@ -102,7 +101,7 @@ class PVCProtectionController(BaseController):
             await self.api.update_status({**claim, "status": status})
         except ApiError as error:
             if error.code == 403:  # the roles of upstream's API server allow it only since v1.36
-                log.info("%s gets no Unused condition: %s", key_of(claim), error)
+                log.info("%s gets no Unused condition: %s", meta.key(claim), error)
             elif not error.not_found:
                 raise
 
@@ -110,7 +109,7 @@ class PVCProtectionController(BaseController):
         """Return whether any pod uses the claim. A negative result from the cache is confirmed on the API server, in
         case a pod was just bound.
         """
-        if any(uses(pod, claim) for pod in self.pods.by_index("claim", key_of(claim))):
+        if any(uses(pod, claim) for pod in self.pods.by_index("claim", meta.key(claim))):
             return True
         listed = await self.pod_api.list(meta.namespace(claim))
         return any(uses(pod, claim) for pod in listed["items"])
@@ -128,7 +127,7 @@ class PVProtectionController(BaseController):
 
     def _enqueue_volume(self, volume: Object) -> None:
         if meta.is_deleting(volume) or not has_finalizer(volume, VOLUME_FINALIZER):
-            self.queue.add(key_of(volume))
+            self.queue.add(meta.key(volume))
 
     async def reconcile(self, key: str) -> None:
         volume = self.volumes.get(key)
@@ -151,13 +150,13 @@ class VACProtectionController(BaseController):
         self.claims = self.watch("v1", "persistentvolumeclaims")
         self.volumes = self.watch("v1", "persistentvolumes")
         self.api = self.client.resource("storage.k8s.io/v1", "volumeattributesclasses")
-        self.classes.on_any(lambda attributes_class: self.queue.add(key_of(attributes_class)))
+        self.classes.on_any(lambda attributes_class: self.queue.add(meta.key(attributes_class)))
         self.claims.on_any(self._enqueue_terminating)
         self.volumes.on_any(self._enqueue_terminating)
 
     def _enqueue_terminating(self, _changed: Object) -> None:
         for attributes_class in filter(meta.is_deleting, self.classes.list()):
-            self.queue.add(key_of(attributes_class))
+            self.queue.add(meta.key(attributes_class))
 
     async def reconcile(self, key: str) -> None:
         attributes_class = self.classes.get(key)

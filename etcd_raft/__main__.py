@@ -7,7 +7,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from minik8s.componentbase import exitcause, lazyimport
+from minik8s.componentbase import exitcause
 from minik8s.util.host import system
 
 if TYPE_CHECKING:
@@ -157,5 +157,4 @@ async def _compact(api: "Api", config: "ServerConfig") -> None:
 
 
 if __name__ == "__main__":
-    lazyimport.install()
     sys.exit(main())

@@ -38,6 +38,7 @@ from minik8s.etcd_raft.proto.rpc_pb2 import Member
 from minik8s.etcd_raft.raft.messages import EntryType
 from minik8s.etcd_raft.server.apply import Applier, State
 from minik8s.etcd_raft.wal import WAL, WALError
+from minik8s.util.errors import error_text
 
 DAMAGED = 3
 _QUOTA = 8 << 30
@@ -67,7 +68,7 @@ def main(argv: list[str]) -> int:
             else:
                 _build(opened.state, Path(target[0]), json.load(sys.stdin))
     except Exception as error:  # damaged data can fail anywhere, in any way
-        print(str(error) or type(error).__name__, file=sys.stderr)
+        print(error_text(error), file=sys.stderr)
         return 1 if _is_disk_error(error) or isinstance(error, MemoryError) else DAMAGED
     return 0
 

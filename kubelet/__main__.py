@@ -5,8 +5,6 @@ import logging
 import os
 import sys
 
-from minik8s.componentbase import lazyimport
-
 
 def main(argv: list[str] | None = None) -> int:
     gc.disable()  # imports leave next to no garbage
@@ -33,5 +31,4 @@ def main(argv: list[str] | None = None) -> int:
 
 
 if __name__ == "__main__":
-    lazyimport.install()
     sys.exit(main())

@@ -2,7 +2,7 @@
 
 import sys
 
-from minik8s.componentbase import lazyimport, logs, process
+from minik8s.componentbase import logs, process
 from minik8s.proxy import options
 
 
@@ -22,5 +22,4 @@ def main(argv: list[str] | None = None) -> int:
 
 
 if __name__ == "__main__":
-    lazyimport.install()
     sys.exit(main())

@@ -9,6 +9,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 from minik8s.scheduler.framework.pod import PodInfo
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -104,7 +105,7 @@ async def write_best_effort(write: Callable[..., Awaitable[None]], pod: PodInfo,
         # Deleted or bound concurrently; the informer will report it.
         log.log(logging.DEBUG if error.not_found or error.conflict else logging.WARNING, "%s: %s", pod.key, error)
     except TransportError as error:
-        log.info("status of %s not written: %s", pod.key, str(error) or type(error).__name__)
+        log.info("status of %s not written: %s", pod.key, error_text(error))
 
 
 def _changed_condition(pod: v1.Pod, type_: str, value: str, reason: str, message: str) -> v1.Condition | None:

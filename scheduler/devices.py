@@ -18,6 +18,7 @@ from minik8s.scheduler.binding import NotBound
 from minik8s.scheduler.framework.event import ClusterEvent
 from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.ondemand import EventHandler, LazyInformers
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -165,7 +166,7 @@ class DeviceReservation:
             for pending in self._pending:
                 await self._write(pending)
         except (ApiError, TransportError) as error:
-            raise NotBound(str(error) or type(error).__name__) from None
+            raise NotBound(error_text(error)) from None
         finally:
             for key, _ in self._allocations():
                 self._devices.assumed.pop(key, None)
@@ -210,7 +211,7 @@ async def deallocate(devices: Devices, claim: Object) -> None:
         devices.record_write(await devices.api.update_status({**claim, "status": status}))
         log.info("deallocated claim %s: it made its pod unschedulable", meta.key(claim))
     except (ApiError, TransportError) as error:
-        log.info("failed to deallocate claim %s: %s", meta.key(claim), str(error) or type(error).__name__)
+        log.info("failed to deallocate claim %s: %s", meta.key(claim), error_text(error))
 
 
 def _revision(obj: Object) -> int:

@@ -29,6 +29,7 @@ from minik8s.scheduler.nomination import end_nomination
 from minik8s.scheduler.preemption import Candidate, NotPreempting, preempt
 from minik8s.scheduler.priority_lock import PriorityLock
 from minik8s.util import wait
+from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
@@ -209,7 +210,7 @@ class SchedulingLoop:
 
     def _binding_failed(self, pod: QueuedPodInfo, node_name: str, error: Exception) -> None:
         info = pod.info
-        text = str(error) or type(error).__name__
+        text = error_text(error)
         log.warning("%s could not be bound to %s: %s", info.key, node_name, text)
         self._cache.forget(info.uid)
         # While it was assumed, it may have made other pods unschedulable.
@@ -266,7 +267,7 @@ class SchedulingLoop:
         results = await asyncio.gather(*map(evict, victims), return_exceptions=True)
         errors = [result for result in results if isinstance(result, BaseException)]
         for error in errors:
-            log.warning("preemption for %s: %s", preemptor.key, str(error) or type(error).__name__)
+            log.warning("preemption for %s: %s", preemptor.key, error_text(error))
         if errors:
             self._nominator.withdraw(preemptor.uid)
             self._queue.activate({preemptor.uid})

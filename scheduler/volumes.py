@@ -12,6 +12,7 @@ from minik8s.scheduler.binding import NotBound
 from minik8s.scheduler.framework.event import ClusterEvent
 from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.ondemand import LazyInformers
+from minik8s.util.errors import error_text
 
 #: Upstream's ``bindTimeoutSeconds``.
 _BIND_SECONDS = 600.0
@@ -105,7 +106,7 @@ class Reservation:
             written = await self._write()
             await self.storage.until_bound(keys, lambda: self._all_bound(keys, written))
         except (ApiError, TransportError) as error:
-            raise VolumesNotBound(f"binding volumes: {str(error) or type(error).__name__}") from None
+            raise VolumesNotBound(f"binding volumes: {error_text(error)}") from None
         finally:
             for key in keys:
                 self.storage.assumed.pop(key, None)

@@ -11,6 +11,7 @@ from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.context import Context
+from minik8s.util.strconv import parse_bool
 
 MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"
 _VOLUME_PREFIX = "kube-api-access-"
@@ -19,7 +20,6 @@ _DEFAULT_ATTEMPTS = 30
 _DEFAULT_INTERVAL_SECONDS = 0.05
 _MIRROR = "kubernetes.io/config.mirror"
 _ENFORCE_ANNOTATION = "kubernetes.io/enforce-mountable-secrets"
-_TRUE = ("1", "t", "T", "true", "True", "TRUE")
 
 
 class ServiceAccounts(Plugin):
@@ -55,7 +55,7 @@ class ServiceAccounts(Plugin):
                 raise attributes.forbidden(why)
             return
         account = await self._account(attributes, spec.get("serviceAccountName") or "default")
-        if (account["metadata"].get("annotations") or {}).get(_ENFORCE_ANNOTATION) not in _TRUE:
+        if not parse_bool((account["metadata"].get("annotations") or {}).get(_ENFORCE_ANNOTATION, "")):
             return
         if not created:
             spec = {"ephemeralContainers": spec.get("ephemeralContainers")}

@@ -18,6 +18,7 @@ from minik8s.apiserver.handlers.subresources import SUBRESOURCES
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.tracing.spans import MAX_TEXT, TRACE_SECONDS, Recorder, Span, new_trace_id
+from minik8s.util.errors import error_text
 from minik8s.util.tokenbucket import TokenBucket
 
 #: How many writes by people start a trace each second, and how many in a burst.
@@ -131,7 +132,7 @@ class TracingFilter:
             status = error.code if isinstance(error, StatusError) else 500
             span.attributes["message"] = _message(error, confidential=span.confidential)
             if status >= 500:  # by OpenTelemetry's conventions, a 4xx is not the server's error
-                span.error = str(error) or type(error).__name__
+                span.error = error_text(error)
             raise
         finally:
             tracehooks.current.reset(token)

@@ -19,6 +19,7 @@ from minik8s.kubeclient.config.kubeconfig import Config, ConfigError
 from minik8s.net.tls import servercerts, truststore
 from minik8s.net.x509.verify import Pool
 from minik8s.util.backoff import Backoff
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 #: The largest response accepted, in bytes.
@@ -52,7 +53,7 @@ async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
                 if len(body) > MAX_RESPONSE_BYTES:
                     raise WebhookError(f"{method} {quote(url)}: the response is longer than {MAX_RESPONSE_BYTES} bytes")
     except (httpx.HTTPError, httpx.InvalidURL) as error:
-        raise WebhookError(f"{method} {quote(url)}: {str(error) or type(error).__name__}") from None
+        raise WebhookError(f"{method} {quote(url)}: {error_text(error)}") from None
     if not response.is_success:
         raise WebhookError(f"{method} {quote(url)}: status {response.status_code}")
     return bytes(body)

@@ -15,6 +15,7 @@ from minik8s.cli.util.session import Session, kubeconfig_path, pretty_json
 from minik8s.kubeclient.config import kubeconfigfile
 from minik8s.util.formats import reader
 from minik8s.util.host import userfile
+from minik8s.util.strconv import parse_bool
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import (
@@ -38,7 +39,6 @@ Document = dict[str, Any]
 _Options = TypeVar("_Options", bound="GlobalOptions")
 _SECTIONS = kubeconfigfile.SECTIONS
 _BOOLEANS = ("insecure-skip-tls-verify", "disable-compression", "provideClusterInfo")
-_TRUTH = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
 #: The fields of each section's entries.
 _FIELDS = {section: {*kubeconfigfile.SHAPE[section][0][body], "extensions"} for section, body in _SECTIONS.items()}
 
@@ -304,7 +304,8 @@ async def set_property(session: Session, options: ConfigSetOptions) -> int:
         if field.endswith("-data"):
             value = base64.b64encode(os.fsencode(value) if options.set_raw_bytes else _decoded(value)).decode()
         holder = _parent(config.inner(section, name), fields, path)
-        holder[field] = _TRUTH.get(value.lower(), value) if field in _BOOLEANS else value
+        boolean = parse_bool(value) if field in _BOOLEANS else None
+        holder[field] = value if boolean is None else boolean
     config.write()
     print(f'Property "{path}" set.')
     return 0

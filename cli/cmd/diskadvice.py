@@ -20,6 +20,7 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.variants import Rootless
 from minik8s.diagnosis import Diagnosis, Finding, Survey
 from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.util.formats.sizes import megabytes
 from minik8s.util.host import diskspace
 
 _ResultT = TypeVar("_ResultT", bound=Diagnosis | Survey)
@@ -57,7 +58,7 @@ async def _explain(findings: list[Finding], client: Client, provider: Provider) 
     elsewhere = None if is_home_full and home.exists() else await asyncio.to_thread(provider.usage_elsewhere)
     if elsewhere:
         room = elsewhere.room
-        disk = f"{elsewhere.disk_name}: {room.free / _MEGABYTE:.0f} MB of {room.size / _MEGABYTE:.0f} MB free"
+        disk = f"{elsewhere.disk_name}: {megabytes(room.free, 0)} of {megabytes(room.size, 0)} free"
     else:
         room = Room.of(home.path)
         disk = str(diskspace.containing(home.path))
@@ -106,7 +107,7 @@ async def _rows(client: Client, uses: list[Use], provider: Provider, *, on_nodes
     rows = []
     for use in uses:
         name, remedy = _describe(use, claims, provider, on_nodes=on_nodes)
-        rows += [f"{use.size / _MEGABYTE:6.0f} MB  {name}", f"{'':11}{remedy}"]
+        rows += [f"{megabytes(use.size, 0):>9}  {name}", f"{'':11}{remedy}"]
     return rows
 
 

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery.meta import Object, controller_of, parse_time
 from minik8s.apimachinery.selectors import parse_labels
 from minik8s.cli.resource import builder, watching, writer
@@ -138,7 +139,7 @@ def _filter_pod(options: DrainOptions, pod: Object) -> _Verdict:
     is_mirror = (meta.get("annotations") or {}).get("kubernetes.io/config.mirror")
     if is_mirror or _overdue(options, meta):
         return _Verdict(evict=False)
-    if (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed"):
+    if is_terminal(pod):
         return _Verdict(evict=True)
 
     owner = controller_of(pod)

@@ -11,6 +11,7 @@ import sys
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import pods
 from minik8s.cli.resource.builder import parse_names
@@ -91,7 +92,7 @@ async def _watch_pod(session: Session, pod: Object, lost: asyncio.Event) -> None
 
 
 def _is_running(pod: Object) -> bool:
-    return (pod.get("status") or {}).get("phase") not in ("Succeeded", "Failed")
+    return not is_terminal(pod)
 
 
 async def _service(session: Session, target: str) -> Object | None:

@@ -18,6 +18,7 @@ from minik8s.kubeclient.transport.http import route
 from minik8s.kubeclient.transport.wire import CONNECT_TIMEOUT, TransportError
 from minik8s.net import httpstream, keepalive, relay
 from minik8s.net.httprequest import encode_head, encode_response_head
+from minik8s.util.errors import error_text
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ProxyOptions
@@ -115,7 +116,7 @@ async def _serve(session: Session, options: ProxyOptions, client: relay.Connecti
         try:
             server = await _send_head(session, options, request.method, path, request.headers)
         except (OSError, ValueError, ConfigError, TransportError) as error:
-            reason = str(error) or type(error).__name__
+            reason = error_text(error)
             print_error(f"Error while proxying request to {session.config.server}: {reason}")
             await _refuse(client, HTTPStatus.INTERNAL_SERVER_ERROR, reason)
         else:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.deleting import delete_all
 from minik8s.cli.cmd.detach import DetachKeys
@@ -141,7 +142,7 @@ async def _attach(session: Session, options: RunOptions, name: str) -> int:
     await attach_or_log(session, options, pod)
     if options.restart == "Always" or options.leave_stdin_open:
         return 0
-    return _exit_code(await wait_for_phase(session, name, ("Succeeded", "Failed"), 0))
+    return _exit_code(await wait_for_phase(session, name, TERMINAL_PHASES, 0))
 
 
 def _exit_code(pod: Object) -> int:

@@ -31,6 +31,7 @@ from minik8s.kubeclient import streams
 from minik8s.kubeclient.config.kubeconfig import ConfigError
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util.errors import error_text
 
 log = logging.getLogger("dashboard")
 _EXEC_PROTOCOLS = ["v5.channel.k8s.io", "v4.channel.k8s.io"]
@@ -212,7 +213,7 @@ def _describe_error(error: Exception) -> dict[str, Any]:
     if isinstance(error, ApiError):
         return {"code": error.code, "message": error.message}
     if isinstance(error, TransportError):
-        return {"code": 0, "message": str(error) or type(error).__name__}
+        return {"code": 0, "message": error_text(error)}
     if isinstance(error, CliError | ConfigError):
         return {"code": 400, "message": str(error)}
     log.error("a call of the dashboard failed", exc_info=error)

@@ -14,7 +14,7 @@ from minik8s.cli.util.terminal import escaped
 
 
 def parse_time(text: str | None) -> datetime | None:
-    return datetime.fromisoformat(text.replace("Z", "+00:00")) if text else None
+    return datetime.fromisoformat(text) if text else None
 
 
 def long_time(text: str | None) -> str:

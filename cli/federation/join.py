@@ -32,6 +32,7 @@ from minik8s.kubeclient.federation import (
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.util import wait
+from minik8s.util.errors import error_text
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import FederationJoinOptions, FederationUnjoinOptions
@@ -146,9 +147,7 @@ class _MemberErrors:
 
     def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
         if isinstance(error, TransportError):
-            raise CliError(
-                f"{self._member} cannot be reached: {str(error) or type(error).__name__} (is it up?)"
-            ) from None
+            raise CliError(f"{self._member} cannot be reached: {error_text(error)} (is it up?)") from None
         if isinstance(error, ApiError):
             hint = "; joining needs an administrator's credentials there" if error.code in (401, 403) else ""
             raise CliError(f"{self._member}: {escaped(error.message)}{hint}") from None

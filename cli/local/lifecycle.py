@@ -27,6 +27,7 @@ from minik8s.cluster.state import disk, selection
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.util.formats.sizes import megabytes
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ClusterFlags, DownOptions, StatusOptions, UpFlags
@@ -385,12 +386,12 @@ def _print_status(cluster: Status) -> None:
 def _process_table(cluster: Status) -> list[list[Any]]:
     rows: list[list[Any]] = [["PROCESS", "PID", "ADDRESS", "HEALTH", "MEMORY", "RESTARTS", "AGE"]]
     for process in cluster.processes:
-        memory = f"{process.memory / 1e6:.1f} MB" if process.memory else "-"
+        memory = megabytes(process.memory) if process.memory else "-"
         age = _age(process.age) if process.pid else "-"
         health = process.health if len(process.health) <= 60 else f"{process.health[:57]}..."
         rows.append([process.name, process.pid or "-", process.address or "-", health, memory, process.restarts, age])
     total = sum(process.memory for process in cluster.processes)
-    rows.append(["", "", "", "", f"{total / 1e6:.1f} MB", "", ""])
+    rows.append(["", "", "", "", megabytes(total), "", ""])
 
     programs = [process.upstream for process in cluster.processes]
     if any(programs):

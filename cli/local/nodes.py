@@ -17,6 +17,7 @@ from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.util.errors import error_text
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import (
@@ -53,7 +54,7 @@ def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOpti
     try:
         return command(Home(selection.cluster(options.name)), options)
     except (ApiError, TransportError) as error:
-        print(f"error: the API server failed ({str(error) or type(error).__name__}): see mk8s status", file=sys.stderr)
+        print(f"error: the API server failed ({error_text(error)}): see mk8s status", file=sys.stderr)
         return 1
     except ClusterError as error:
         print(f"error: {error}", file=sys.stderr)

@@ -3,6 +3,7 @@
 import sys
 from typing import Any
 
+from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.resource.builder import Info, parse_names
@@ -87,7 +88,7 @@ def check_container(pod: Object, container: str, prefix: str = "") -> None:
 
 def check_not_completed(pod: Object, action: str) -> None:
     phase = (pod.get("status") or {}).get("phase")
-    if phase in ("Succeeded", "Failed"):
+    if phase in TERMINAL_PHASES:
         raise CliError(f"cannot {action} a container in a completed pod; current phase is {phase}")
 
 

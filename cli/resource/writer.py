@@ -17,6 +17,7 @@ from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, request_timeout
 from minik8s.util.formats import jsontext, reader
 from minik8s.util.formats.duration import format_seconds
+from minik8s.util.strconv import parse_bool
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import GlobalOptions, OutputFlags, RawFlags
@@ -24,10 +25,8 @@ if TYPE_CHECKING:
 
 #: The suffix of a result line, by dry-run strategy.
 SUFFIXES = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
-_TRUE = ("1", "t", "T", "true", "TRUE", "True")
-_FALSE = ("0", "f", "F", "false", "FALSE", "False")
-_VALIDATION = dict.fromkeys(("strict", *_TRUE), "Strict") | dict.fromkeys(("ignore", *_FALSE), "Ignore")
-_VALIDATION["warn"] = "Warn"
+#: By ``--validate``, which may also be a boolean.
+_VALIDATION = {"strict": "Strict", True: "Strict", "ignore": "Ignore", False: "Ignore", "warn": "Warn"}
 _CASCADES = ("background", "foreground", "orphan")
 #: The commands that have printed an object, so that the next one is a new YAML document.
 _printed: set[OutputFlags] = set()
@@ -67,7 +66,7 @@ def _flags(options: GlobalOptions) -> _Flags:
         raise CliError(f'Invalid dry-run value ({flags.dry_run}). Must be "none", "server", or "client".')
     if flags.local and flags.dry_run == "server":
         raise CliError("cannot specify --local and --dry-run=server - did you mean --dry-run=client?")
-    if flags.validate not in (None, *_VALIDATION):
+    if flags.validate is not None and not _validation(flags.validate):
         raise CliError(
             f'invalid - validate option "{flags.validate}"; must be one of: strict (or true), warn, ignore (or false)'
         )
@@ -86,8 +85,8 @@ def _replace_booleans(values: dict[str, Any]) -> None:
         ("cascade", "warning: ", "background", "orphan"),
     ):
         old = values.get(name)
-        if old in _TRUE + _FALSE:
-            values[name] = if_true if old in _TRUE else if_false
+        if isinstance(old, str) and (boolean := parse_bool(old)) is not None:
+            values[name] = if_true if boolean else if_false
             flag = f"--{name.replace('_', '-')}"
             print_error(
                 f"{prefix}{flag}={old} is deprecated (boolean value) and can be replaced with {flag}={values[name]}."
@@ -112,7 +111,7 @@ def params(options: GlobalOptions) -> dict[str, str]:
     flags = _flags(options)
     query = {"dryRun": "All" if flags.dry_run == "server" else "", "fieldManager": flags.field_manager}
     if flags.validate is not None:
-        query["fieldValidation"] = _VALIDATION[flags.validate]
+        query["fieldValidation"] = _validation(flags.validate)
     return query
 
 
@@ -237,3 +236,9 @@ async def _request(
         query = {**query, "timeout": format_seconds(request_timeout(session.options))}
     path = target if isinstance(target, str) else target.path(session)
     return (await session.client.request(method, path, body=body, params=query, **request_options)).content
+
+
+def _validation(text: str) -> str:
+    """Return the ``fieldValidation`` for a value of ``--validate``; empty if that is invalid."""
+    boolean = parse_bool(text)
+    return _VALIDATION.get(text if boolean is None else boolean, "")

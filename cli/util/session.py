@@ -20,6 +20,7 @@ from minik8s.cli.util.errors import CliError, UsageError, disk_hint, format_api_
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import target
 from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
+from minik8s.util.errors import error_text
 from minik8s.util.formats.reader import ReadError
 
 if TYPE_CHECKING:
@@ -267,7 +268,7 @@ def format_error(error: Exception, options: ConnectionOptions) -> str:
 
         config = _load_config(options)
         server = config.server
-        reason = str(error) or type(error).__name__
+        reason = error_text(error)
         message = f"error: the server {server} cannot be reached: {reason}"
         if clock_problem := validity.of_connection(error, config.ca, config.cert):
             return f"{message}\n{clock_problem}"

@@ -8,6 +8,7 @@ PersistentVolumes with the same driver and handle are one volume, and share thei
 import asyncio
 import re
 
+from minik8s.api.pod import is_terminal
 from minik8s.api.volumes import claims_of
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
@@ -289,10 +290,10 @@ def _claim_key(volume: Object) -> str:
 def _is_terminated(pod: v1.Pod) -> bool:
     """Return whether the pod has finished, or is being deleted and has no running container."""
     if not meta.is_deleting(pod):
-        return pods.is_terminal(pod)
+        return is_terminal(pod)
     status: ReadOnlyObject = pod.get("status") or {}
     states = [container.get("state") or {} for field in _CONTAINER_STATUSES for container in status.get(field) or ()]
-    return pods.is_terminal(pod) or all("terminated" in state or "waiting" in state for state in states)
+    return is_terminal(pod) or all("terminated" in state or "waiting" in state for state in states)
 
 
 def _blockers(pod: v1.Pod, others: list[v1.Pod]) -> str:

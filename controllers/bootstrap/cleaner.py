@@ -6,7 +6,6 @@ from minik8s.api import bootstraptokens as tokens
 from minik8s.apimachinery import meta
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError
-from minik8s.kubeclient.informer import key_of
 
 
 class TokenCleaner(BaseController):
@@ -17,7 +16,7 @@ class TokenCleaner(BaseController):
         super().__init__(context)
         self.secrets = self.watch("v1", "secrets", namespace=tokens.NAMESPACE, field_selector=f"type={tokens.TYPE}")
         self.api = self.client.resource("v1", "secrets")
-        self.secrets.on_any(lambda secret: self.queue.add(key_of(secret)))
+        self.secrets.on_any(lambda secret: self.queue.add(meta.key(secret)))
 
     async def reconcile(self, key: str) -> None:
         secret = self.secrets.get(key)

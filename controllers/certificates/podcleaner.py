@@ -6,7 +6,6 @@ Upstream: ``pkg/controller/certificates/cleaner/pcrcleaner.go``.
 from minik8s.apimachinery import meta
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError
-from minik8s.kubeclient.informer import key_of
 
 _KEEP_SECONDS = 15 * 60
 
@@ -20,7 +19,7 @@ class PCRCleanerController(BaseController):
         super().__init__(context)
         self.requests = self.watch("certificates.k8s.io/v1", "podcertificaterequests")
         self.api = self.client.resource("certificates.k8s.io/v1", "podcertificaterequests")
-        self.requests.on_any(lambda request: self.queue.add(key_of(request)))
+        self.requests.on_any(lambda request: self.queue.add(meta.key(request)))
 
     async def reconcile(self, key: str) -> None:
         request = self.requests.get(key)

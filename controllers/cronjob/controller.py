@@ -11,7 +11,6 @@ from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.util.controller_ref import controller_index, owned_index, skip_if_managed_elsewhere
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.events import reference
-from minik8s.kubeclient.informer import key_of
 
 
 class CronJobController(BaseController):
@@ -26,7 +25,7 @@ class CronJobController(BaseController):
         self.api: ResourceClient[v1.CronJob] = self.client.resource("batch/v1", "cronjobs")
         self.jobs_api: ResourceClient[v1.Job] = self.client.resource("batch/v1", "jobs")
         self.events = context.recorder("cronjob-controller")
-        self.cronjobs.on(lambda obj: self.queue.add(key_of(obj)), self._updated, self._deleted)
+        self.cronjobs.on(lambda obj: self.queue.add(meta.key(obj)), self._updated, self._deleted)
         self.jobs.on_any(self._job_changed)
         self.jobs.on(delete=lambda job: self._deleted_jobs.discard(meta.uid(job)))
         # Writes that the caches may not show yet: the resourceVersion of each status, and the uids of deleted Jobs.
@@ -43,12 +42,12 @@ class CronJobController(BaseController):
         schedule = self._schedule(new) if is_rescheduled else None
         wait = None if schedule is None else seconds_until_next(new, schedule, self.clock())
         if wait is None:
-            self.queue.add(key_of(new))
+            self.queue.add(meta.key(new))
         else:
-            self.queue.add_after(key_of(new), wait)
+            self.queue.add_after(meta.key(new), wait)
 
     def _deleted(self, cronjob: v1.CronJob) -> None:
-        self._written.pop(key_of(cronjob), None)
+        self._written.pop(meta.key(cronjob), None)
 
     def _job_changed(self, job: v1.Job) -> None:
         owner = meta.controller_of(job)
@@ -129,7 +128,7 @@ class CronJobController(BaseController):
     async def _write_status(self, cronjob: v1.CronJob, status: v1.CronJobStatus) -> None:
         if _significant_fields(cronjob.get("status") or {}) != _significant_fields(status):
             written = await self.api.update_status({**cronjob, "status": status})
-            self._written[key_of(cronjob)] = int(written["metadata"]["resourceVersion"])
+            self._written[meta.key(cronjob)] = int(written["metadata"]["resourceVersion"])
 
     async def _create(self, cronjob: v1.CronJob, plan: Plan) -> None:
         """Create the Job that is due, or find it if it exists already, and add it to the plan's ``status.active``."""
@@ -162,7 +161,7 @@ class CronJobController(BaseController):
                 return
             self.events.event(cronjob, "Warning", "FailedDelete", f"Deleted job: {error}")
             raise
-        if self.jobs.get(key_of(job)) is not None:
+        if self.jobs.get(meta.key(job)) is not None:
             self._deleted_jobs.add(meta.uid(job))
         self.events.event(cronjob, "Normal", "SuccessfulDelete", f"Deleted job {meta.name(job)}")
 

@@ -2,6 +2,7 @@
 
 import orjson
 
+from minik8s.api.pod import is_ready
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.daemonset.backoff import FailedPodBackoff
 from minik8s.controllers.daemonset.placement import make_pod, should_run, target_of
@@ -16,7 +17,6 @@ from minik8s.controllers.util.history import POD_LABEL, ControllerHistory, HashC
 from minik8s.controllers.util.podcontrol import PodControl, slow_start
 from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 
 #: The most pods created, and the most deleted, in one sync, as upstream.
 _BURST = 250
@@ -44,8 +44,8 @@ class DaemonSetController(BaseController):
         self.api: ResourceClient[v1.DaemonSet] = self.client.resource("apps/v1", "daemonsets")
         self.pods_api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.sets.on(
-            lambda owner: self.queue.add(key_of(owner)),
-            lambda old, new: self._enqueue_throttled(key_of(new)),
+            lambda owner: self.queue.add(meta.key(owner)),
+            lambda old, new: self._enqueue_throttled(meta.key(new)),
             self._set_deleted,
         )
         self.nodes.on(lambda node: self._enqueue_all(), self._node_updated, lambda node: self._enqueue_all())
@@ -59,8 +59,8 @@ class DaemonSetController(BaseController):
     # --- event handlers
 
     def _set_deleted(self, owner: v1.DaemonSet) -> None:
-        self.expectations.forget(key_of(owner))
-        self.throttle.forget(key_of(owner))
+        self.expectations.forget(meta.key(owner))
+        self.throttle.forget(meta.key(owner))
         self.revisions.forget(meta.uid(owner))
 
     def _enqueue_owner(self, key: str | None) -> None:
@@ -69,7 +69,7 @@ class DaemonSetController(BaseController):
 
     def _enqueue_all(self) -> None:
         for owner in self.sets.list():
-            self._enqueue_throttled(key_of(owner))
+            self._enqueue_throttled(meta.key(owner))
 
     def _enqueue_throttled(self, key: str) -> None:
         self.throttle.add(key, self.nodes.count())  # a sync looks at every Node
@@ -82,7 +82,7 @@ class DaemonSetController(BaseController):
             return
         for owner in self.sets.list():
             if should_run(owner, old) != should_run(owner, new):
-                self._enqueue_throttled(key_of(owner))
+                self._enqueue_throttled(meta.key(owner))
 
     # --- sync
 
@@ -126,7 +126,7 @@ class DaemonSetController(BaseController):
     def _requeue_when_available(self, key: str, owner: v1.DaemonSet, daemon_pods: list[v1.Pod]) -> None:
         """Requeue the DaemonSet for the time when its next ready pod passes ``minReadySeconds``."""
         min_ready = owner["spec"].get("minReadySeconds") or 0
-        delays = [pods.ready_since(p) + min_ready - self.clock() for p in daemon_pods if min_ready and pods.is_ready(p)]
+        delays = [pods.ready_since(p) + min_ready - self.clock() for p in daemon_pods if min_ready and is_ready(p)]
         pending = [delay for delay in delays if delay > 0]
         if pending:
             self.queue.add_after(key, min(pending) + 0.01)

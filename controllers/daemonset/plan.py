@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from minik8s.api.pod import is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.daemonset.placement import should_run, target_of
 from minik8s.controllers.util import pods
@@ -53,7 +54,7 @@ def reconcile(
     states = {meta.name(n): _NodeState(n, *should_run(owner, n)) for n in nodes}
     nodeless: list[v1.Pod] = []
     for pod in sorted(daemon_pods, key=_seniority):
-        if pods.is_terminal(pod) and meta.is_deleting(pod):
+        if is_terminal(pod) and meta.is_deleting(pod):
             continue  # only a finalizer keeps it
         target = target_of(pod)
         if target in states:
@@ -96,11 +97,11 @@ def _sync_node(plan: Plan, name: str, state: _NodeState, surge_hash: str | None)
     if not state.stay:
         plan.delete += live
         return
-    terminal = [p for p in live if pods.is_terminal(p)]
+    terminal = [p for p in live if is_terminal(p)]
     plan.delete += terminal
     plan.failed += [p for p in terminal if p["status"]["phase"] == "Failed"]
     plan.succeeded += [p for p in terminal if p["status"]["phase"] == "Succeeded"]
-    running = [p for p in live if not pods.is_terminal(p)]
+    running = [p for p in live if not is_terminal(p)]
     # Only a set that surges may have a new pod beside one that is still terminating.
     blocking = state.pods if surge_hash is None else running
     if state.start and not blocking:
@@ -174,7 +175,7 @@ def _surge_update(
         old_is_available = pods.is_available(old, min_ready, now)
         excess_available += old_is_available
         if new is not None:
-            if new_is_available or not pods.is_ready(old):
+            if new_is_available or not is_ready(old):
                 plan.delete.append(old)
             else:
                 surging += 1
@@ -205,7 +206,7 @@ def _status(owner: v1.DaemonSet, states: list[_NodeState], current_hash: str, no
             if state.pods:
                 scheduled += 1
                 oldest = state.pods[0]
-                if pods.is_ready(oldest):
+                if is_ready(oldest):
                     ready += 1
                     available += pods.is_available(oldest, min_ready, now)
                 updated += _is_current(oldest, current_hash)

@@ -1,5 +1,6 @@
 """The Deployment controller: watches Deployments, their ReplicaSets and pods, and applies the plan."""
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.deployment import status, template
 from minik8s.controllers.deployment.matching import find_new_set, find_set_to_alias
@@ -10,7 +11,6 @@ from minik8s.controllers.util import controller_ref
 from minik8s.controllers.util.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
 from minik8s.controllers.util.dependents import Dependents, selector_of
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 
 #: The delay of a sync that found the ReplicaSet cache stale, unless a watch event comes first.
 _STALE_RETRY_SECONDS = 1.0
@@ -34,7 +34,7 @@ class DeploymentController(BaseController):
         self.api: ResourceClient[v1.Deployment] = self.client.resource("apps/v1", "deployments")
         self.sets_api: ResourceClient[v1.ReplicaSet] = self.client.resource("apps/v1", "replicasets")
         self.events = context.recorder("deployment-controller")
-        self.deployments.on_any(lambda d: self.queue.add(key_of(d)))
+        self.deployments.on_any(lambda d: self.queue.add(meta.key(d)))
         self.dependents = Dependents(self.deployments, "Deployment", self.queue.add)
         self.dependents.watch(self.sets)
         self.pods.informer.on(delete=self._pod_deleted)
@@ -106,12 +106,7 @@ class DeploymentController(BaseController):
 
     def _old_pods_running(self, deployment: v1.Deployment, sets: list[v1.ReplicaSet]) -> bool:
         new = find_new_set(deployment, sets)
-        return any(
-            (pod.object.get("status") or {}).get("phase") not in ("Succeeded", "Failed")
-            for rs in sets
-            if rs is not new
-            for pod in self.pods.owned_by(rs)
-        )
+        return any(not is_terminal(pod.object) for rs in sets if rs is not new for pod in self.pods.owned_by(rs))
 
     async def _apply(self, deployment: v1.Deployment, plan: Plan) -> None:
         if plan.create is not None and not await self._create(deployment, plan):
@@ -139,7 +134,7 @@ class DeploymentController(BaseController):
                 return await self._handle_name_conflict(deployment, plan.create)
             if error.namespace_terminating:
                 return False
-            latest = self.deployments.get(key_of(deployment)) or deployment
+            latest = self.deployments.get(meta.key(deployment)) or deployment
             message = f'Failed to create new replica set "{meta.name(plan.create)}": {error}'
             if status.has_deadline(latest):
                 new_status: v1.DeploymentStatus = {**(latest.get("status") or {})}

@@ -17,6 +17,7 @@ from minik8s.kubeclient import ApiError, Informer, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
 from minik8s.util import wait
 from minik8s.util.backoff import Backoff
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -91,7 +92,7 @@ class GarbageCollector(BaseController):
                     await self._start_monitors(resources, group)
                     self._forget_missing(superseded)
                 except (ApiError, TransportError) as error:
-                    log.info("discovery: %s", str(error) or type(error).__name__)
+                    log.info("discovery: %s", error_text(error))
 
     async def _wait_for_rediscovery(self) -> None:
         """Wait until discovery should be refreshed: periodically, or soon after a CRD changes."""

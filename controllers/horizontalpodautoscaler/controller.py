@@ -15,7 +15,7 @@ from minik8s.controllers.horizontalpodautoscaler.scale_client import NoTarget, S
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError, Informer, TransportError, labelindex
 from minik8s.kubeclient.discovery import ApiResource
-from minik8s.kubeclient.informer import key_of
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 _NO_SELECTOR = "the HPA target's scale is missing a selector"
@@ -81,15 +81,15 @@ class HorizontalController(BaseController):
         self.proposals = Proposals(MetricsClient(self.client), self.targets, self.clock)
         self.histories: dict[str, History] = {}
         self.selectors: dict[str, Selector] = {}
-        self.autoscalers.on(lambda hpa: self.queue.add(key_of(hpa)), self._updated, self._deleted)
+        self.autoscalers.on(lambda hpa: self.queue.add(meta.key(hpa)), self._updated, self._deleted)
 
     def _updated(self, old: Object, new: Object) -> None:
         if old["spec"] != new["spec"]:
-            self.queue.add(key_of(new))
+            self.queue.add(meta.key(new))
 
     def _deleted(self, hpa: Object) -> None:
-        self.histories.pop(key_of(hpa), None)
-        self.selectors.pop(key_of(hpa), None)
+        self.histories.pop(meta.key(hpa), None)
+        self.selectors.pop(meta.key(hpa), None)
 
     async def reconcile(self, key: str) -> None:
         hpa = self.autoscalers.get(key)
@@ -184,7 +184,7 @@ class HorizontalController(BaseController):
         try:
             await self.targets.set(scale, resource, wanted)
         except (ApiError, TransportError) as error:
-            text = str(error) or type(error).__name__
+            text = error_text(error)
             builder.event("Warning", "FailedRescale", f"New size: {wanted}; reason: {reason}; error: {text}")
             message = f"the HPA controller was unable to update the target scale: {text}"
             builder.condition("AbleToScale", False, "FailedUpdateScale", message)
@@ -193,7 +193,7 @@ class HorizontalController(BaseController):
         message = f"the HPA controller was able to update the target scale to {wanted}"
         builder.condition("AbleToScale", True, "SucceededRescale", message)
         builder.event("Normal", "SuccessfulRescale", f"New size: {wanted}; reason: {reason}")
-        log.info("%s: from %d to %d replicas: %s", key_of(builder.hpa), current, wanted, reason)
+        log.info("%s: from %d to %d replicas: %s", meta.key(builder.hpa), current, wanted, reason)
         if builder.hpa["spec"].get("behavior"):
             history.scaled(current, wanted, self._steady_clock())
         builder.replicas(current, wanted, scaled=True)
@@ -243,7 +243,7 @@ class HorizontalController(BaseController):
 
     def _scale_target(self, builder: StatusBuilder, scale: Object, current: int) -> ScaleTarget | None:
         """Resolve the scale target's pods. Return None if its selector is missing, invalid or ambiguous."""
-        key = key_of(builder.hpa)
+        key = meta.key(builder.hpa)
         namespace = meta.namespace(builder.hpa)
         status = scale.get("status") or {}
         selector_text = status.get("selector", "")

@@ -14,6 +14,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.flags import duration
 from minik8s.controllers.horizontalpodautoscaler.calculator import MetricsUnavailable, PodMetric
 from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.util.errors import error_text
 
 _T = TypeVar("_T")
 _CUSTOM = "/apis/custom.metrics.k8s.io"
@@ -106,7 +107,7 @@ class MetricsClient:
         try:
             return await self._client.json("GET", path, params=params)
         except (ApiError, TransportError, ValueError) as error:
-            raise MetricsUnavailable(f"{error_prefix}: {str(error) or type(error).__name__}") from None
+            raise MetricsUnavailable(f"{error_prefix}: {error_text(error)}") from None
 
 
 def _segment(name: str) -> str:

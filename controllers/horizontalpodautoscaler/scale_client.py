@@ -4,6 +4,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
+from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
 
 #: Minimum seconds between discovery refreshes for unknown kinds.
@@ -34,7 +35,7 @@ class ScaleClient:
             try:
                 self._resources = await served(self._client)
             except (ApiError, TransportError) as error:
-                raise NoTarget(f"discovery failed: {str(error) or type(error).__name__}") from None
+                raise NoTarget(f"discovery failed: {error_text(error)}") from None
             matching = self._find(group, kind)
         if not matching:
             raise NoTarget(f'no matches for kind "{kind}" in group "{group}"')
@@ -53,7 +54,7 @@ class ScaleClient:
                 return await client.get(reference["name"], namespace, subresource="scale"), resource
             except (ApiError, TransportError) as error:
                 first_error = first_error or error
-        raise NoTarget(str(first_error) or type(first_error).__name__)
+        raise NoTarget(error_text(first_error))
 
     async def set(self, scale: Object, resource: ApiResource, replicas: int) -> None:
         """Update the Scale's replica count. Raises ApiError.

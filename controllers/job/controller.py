@@ -14,7 +14,6 @@ from minik8s.controllers.util.expectations import ControllerExpectations
 from minik8s.controllers.util.podcontrol import PodControl, slow_start
 from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
 #: The value of ``spec.managedBy`` that selects this controller.
@@ -44,7 +43,7 @@ class JobController(BaseController):
         self.api: ResourceClient[v1.Job] = self.client.resource("batch/v1", "jobs")
         self.pods_api: ResourceClient[v1.Pod] = self.client.resource("v1", "pods")
         self.jobs.on(
-            lambda job: self.queue.add(key_of(job)),
+            lambda job: self.queue.add(meta.key(job)),
             self._job_updated,
             self._job_deleted,
         )
@@ -58,10 +57,10 @@ class JobController(BaseController):
     def _job_updated(self, old: v1.Job, new: v1.Job) -> None:
         if meta.uid(old) != meta.uid(new):  # deleted and created again while the watch was broken
             self._job_deleted(old)
-        self.queue.add(key_of(new))
+        self.queue.add(meta.key(new))
 
     def _job_deleted(self, job: v1.Job) -> None:
-        key = key_of(job)
+        key = meta.key(job)
         self.expectations.forget(key)
         self.throttle.forget(key)
         self._written.pop(key, None)
@@ -75,7 +74,7 @@ class JobController(BaseController):
     def _namespace_updated(self, old: Object, new: Object) -> None:
         if meta.is_deleting(new) and not meta.is_deleting(old):
             for job in self.jobs.list(meta.name(new)):
-                self.queue.add(key_of(job))
+                self.queue.add(meta.key(job))
 
     def _enqueue_throttled(self, key: str) -> None:
         job = self.jobs.get(key)
@@ -84,7 +83,7 @@ class JobController(BaseController):
     def _pod_changed(self, pod: v1.Pod) -> None:
         """Enqueue a tracked pod that has no Job, since no Job sync would remove its finalizer."""
         if is_tracked(pod) and not self.dependents.owner_of(pod):
-            self.queue.add(f"orphan/{key_of(pod)}")
+            self.queue.add(f"orphan/{meta.key(pod)}")
 
     # --- sync
 

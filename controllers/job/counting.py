@@ -8,11 +8,11 @@ will be. Completed and failed indexes are sets, so they need no such list.
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from minik8s.api.pod import is_active
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.controllers.job import backoff, failure, indexes
 from minik8s.controllers.job.pod import finished_at, has_failed, has_succeeded, is_indexed, is_tracked, valid_index
-from minik8s.controllers.util import pods
 
 #: The most pods that lose their finalizer in one sync, so that the status stays small.
 _BATCH = 500
@@ -114,9 +114,7 @@ def _finish_indexes(job: v1.Job, tracked: Iterable[v1.Pod], counts: Count) -> No
 
 def _awaiting_replacement(job: v1.Job, job_pods: list[v1.Pod], counts: Count) -> dict[int, v1.Pod]:
     """Return, by completion index, the latest failed pod of each unfinished index that has no active pod."""
-    settled = (
-        counts.completed | counts.failed_indexes | {valid_index(job, pod) for pod in job_pods if pods.is_active(pod)}
-    )
+    settled = counts.completed | counts.failed_indexes | {valid_index(job, pod) for pod in job_pods if is_active(pod)}
     failed = [pod for pod in job_pods if is_tracked(pod) and has_failed(job, pod)]
     failed.sort(key=lambda pod: (backoff.earlier_failures(pod), finished_at(pod) or 0.0))
     return {index: pod for pod in failed if (index := valid_index(job, pod)) is not None and index not in settled}

@@ -4,6 +4,7 @@ import math
 from dataclasses import dataclass, field
 from itertools import islice
 
+from minik8s.api.pod import is_active, is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.job import backoff, indexes, success
 from minik8s.controllers.job.backoff import BackoffRecord
@@ -69,8 +70,8 @@ class _JobSync:
         self.failures = failures
         self.plan = Plan()
         self.job_pods = job_pods
-        self.active = [p for p in job_pods if pods.is_active(p)]
-        self.terminating = [p for p in job_pods if meta.is_deleting(p) and not pods.is_terminal(p)]
+        self.active = [p for p in job_pods if is_active(p)]
+        self.terminating = [p for p in job_pods if meta.is_deleting(p) and not is_terminal(p)]
         self.old_status = job.get("status") or {}
         self.status = meta.omit_empty(meta.pick(self.old_status, "startTime", "completionTime"))
         self.status["conditions"] = [c.copy() for c in self.old_status.get("conditions") or ()]
@@ -278,7 +279,7 @@ class _JobSync:
             "failed": counts.counted["failed"],
         }
         status.update(meta.omit_empty(numbers))
-        status["ready"] = sum(pods.is_ready(p) for p in still_active)
+        status["ready"] = sum(is_ready(p) for p in still_active)
         status["terminating"] = len(self.terminating) + len(self.plan.delete) + len(self.plan.drop)
         uncounted: v1.UncountedTerminatedPods = {
             "succeeded": counts.uncounted["succeeded"],
@@ -306,11 +307,11 @@ def _deletion_order(active: list[v1.Pod]) -> list[v1.Pod]:
 
     def progress(pod: v1.Pod) -> tuple[float, ...]:
         phase = _PHASES.get((pod.get("status") or {}).get("phase", ""), 0)
-        is_ready = pods.is_ready(pod)
+        ready = is_ready(pod)
         ready_since = pods.ready_since(pod) or math.inf  # an unknown time counts as the latest
         timestamp = pod["metadata"].get("creationTimestamp")
         created = meta.parse_time(timestamp) if timestamp else 0.0
         restarts = -pods.max_restarts(pod), -pods.max_sidecar_restarts(pod)
-        return bool(pods.node_name(pod)), phase, is_ready, -ready_since, *restarts, -created
+        return bool(pods.node_name(pod)), phase, ready, -ready_since, *restarts, -created
 
     return sorted(active, key=progress)

@@ -2,6 +2,7 @@
 
 from minik8s.api import volumes
 from minik8s.api.classes import default_storage_class
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context
@@ -23,10 +24,8 @@ from minik8s.controllers.persistentvolumes.plan import (
     unbound,
     volume_step,
 )
-from minik8s.controllers.util import pods
 from minik8s.controllers.volumeprotection import index_claims
 from minik8s.kubeclient import ApiError, Informer
-from minik8s.kubeclient.informer import key_of
 
 #: Name the claim's provisioner; many provisioners still read the beta annotation.
 PROVISIONER_ANNOTATIONS = (
@@ -83,14 +82,14 @@ class PersistentVolumeController(BaseController):
         volume_informer.on_any(self._volume_changed)
 
     def _claim_changed(self, claim: Object) -> None:
-        referring = self._volume_informer.by_index("claim", key_of(claim))
-        for key in (key_of(claim), *_volume_keys(claim), *map(key_of, referring)):
+        referring = self._volume_informer.by_index("claim", meta.key(claim))
+        for key in (meta.key(claim), *_volume_keys(claim), *map(meta.key, referring)):
             self.queue.add(key)
 
     def _volume_changed(self, volume: Object) -> None:
-        referring = self._claim_informer.by_index("volume", key_of(volume))
+        referring = self._claim_informer.by_index("volume", meta.key(volume))
         # The claims come first, so that a volume whose claimRef was cleared is bound again before another takes it.
-        for key in (*map(key_of, referring), key_of(volume), *_claim_keys(volume)):
+        for key in (*map(meta.key, referring), meta.key(volume), *_claim_keys(volume)):
             self.queue.add(key)
         is_available = (volume.get("status") or {}).get("phase") == "Available"
         if is_available and volume["spec"].get("claimRef") is None:
@@ -99,7 +98,7 @@ class PersistentVolumeController(BaseController):
     async def reconcile(self, key: str) -> None:
         if key == _ALL_PENDING_KEY:
             for waiting in self._claim_informer.by_index("waiting", ""):
-                self.queue.add(key_of(waiting))
+                self.queue.add(meta.key(waiting))
         elif "/" in key:
             if (claim := self.claims.get(key)) is not None:
                 await self._sync_claim(claim)
@@ -115,7 +114,7 @@ class PersistentVolumeController(BaseController):
         storage_class = None if volumes.is_bound(claim) else await self._storage_class(claim)
         delayed = (storage_class or {}).get("volumeBindingMode") == volumes.WAIT_FOR_CONSUMER
         users = self.pods.by_index("claim", meta.key(claim)) if delayed else []
-        waiting = [meta.name(p) for p in users if not pods.is_terminal(p) and not p["spec"].get("nodeName")]
+        waiting = [meta.name(p) for p in users if not is_terminal(p) and not p["spec"].get("nodeName")]
         candidates = [] if claim["spec"].get("volumeName") else self.volumes.list()
         step = claim_step(claim, candidates, self.volumes.get, delayed=delayed, pods=waiting)
         if not isinstance(step, Bind) and await self._assign_default_class(claim):

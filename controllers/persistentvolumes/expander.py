@@ -4,9 +4,9 @@ It resizes nothing itself. That is done by the CSI resizer or, for the StorageCl
 """
 
 from minik8s.api import volumes
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient.informer import key_of
 
 
 class ExpandController(BaseController):
@@ -22,7 +22,7 @@ class ExpandController(BaseController):
 
     def _enqueue_claim(self, claim: Object) -> None:
         if volumes.needs_expansion(claim):
-            self.queue.add(key_of(claim))
+            self.queue.add(meta.key(claim))
 
     def _changed(self, old: Object, new: Object) -> None:
         if old["spec"] != new["spec"]:

@@ -22,7 +22,7 @@ from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.persistentvolumes.controller import PROVISIONER_ANNOTATIONS
 from minik8s.controllers.util.finalizers import remove_finalizer
 from minik8s.kubeclient import ApiError, Informer, TransportError
-from minik8s.kubeclient.informer import key_of
+from minik8s.util.errors import error_text
 from minik8s.util.host import trees
 
 PROVISIONER = "minik8s.io/local"
@@ -69,11 +69,11 @@ class LocalProvisioner(BaseController):
 
     def _enqueue_claim(self, claim: Object) -> None:
         if _needs_provisioning(claim) or volumes.needs_expansion(claim):
-            self.queue.add(key_of(claim))
+            self.queue.add(meta.key(claim))
 
     def _enqueue_volume(self, volume: Object) -> None:
         if meta.annotations(volume).get(volumes.PROVISIONED_BY) == PROVISIONER:
-            self.queue.add(key_of(volume))
+            self.queue.add(meta.key(volume))
 
     async def reconcile(self, key: str) -> None:
         if "/" in key:
@@ -103,7 +103,7 @@ class LocalProvisioner(BaseController):
             node = self._node_for(claim)
             path = validate_volume_path((await self._call_kubelet(node, "PUT", name))["path"], name)
         except (ApiError, TransportError, OSError, CannotProvision) as error:
-            text = str(error) or type(error).__name__
+            text = error_text(error)
             message = f'failed to provision volume with StorageClass "{meta.name(storage_class)}": {text}'
             self.events.event(claim, "Warning", "ProvisioningFailed", message)
             if not isinstance(error, CannotProvision):
@@ -189,7 +189,7 @@ class LocalProvisioner(BaseController):
             try:
                 await self._call_kubelet(node, "DELETE", meta.name(volume))
             except (ApiError, TransportError, OSError) as error:
-                text = str(error) or type(error).__name__
+                text = error_text(error)
                 self.events.event(volume, "Warning", "VolumeFailedDelete", text)
                 raise
         if not meta.is_deleting(volume):

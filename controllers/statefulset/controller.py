@@ -12,7 +12,6 @@ from minik8s.controllers.util.dependents import Dependents, selector_of
 from minik8s.controllers.util.history import ControllerHistory, HashCollision, template_of
 from minik8s.controllers.util.podcontrol import CallError
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 
 #: Ranks how long a claim lives with each kind of owner: a pod is deleted sooner than its StatefulSet.
 _LIFETIMES = {"Pod": 0, "StatefulSet": 1}
@@ -34,8 +33,8 @@ class StatefulSetController(BaseController):
         self.claims_api = self.client.resource("v1", "persistentvolumeclaims")
         self.events = context.recorder("statefulset-controller")
         self.sets.on(
-            lambda owner: self.queue.add(key_of(owner)),
-            lambda old, new: self.queue.add(key_of(new)),
+            lambda owner: self.queue.add(meta.key(owner)),
+            lambda old, new: self.queue.add(meta.key(new)),
             self._set_deleted,
         )
         dependents = Dependents(self.sets, "StatefulSet", self.queue.add)
@@ -48,11 +47,11 @@ class StatefulSetController(BaseController):
         """Enqueue the StatefulSets that the claim may belong to, judging by its name ``TEMPLATE-SET-ORDINAL``."""
         for owner in self.sets.by_index("namespace", meta.namespace(claim)):
             if meta.name(claim).rpartition("-")[0].endswith(f"-{meta.name(owner)}"):
-                self.queue.add(key_of(owner))
+                self.queue.add(meta.key(owner))
 
     def _name_freed(self, pod: v1.Pod) -> None:
         """Enqueue the StatefulSet whose pod name a deleted pod occupied, even if the set did not own it."""
-        key = key_of(pod).rpartition("-")[0]
+        key = meta.key(pod).rpartition("-")[0]
         if self.sets.get(key) is not None:
             self.queue.add(key)
 
@@ -125,7 +124,7 @@ class StatefulSetController(BaseController):
         pod = identity.pod_name(owner, ordinal)
         for claim in identity.make_claims(owner, ordinal):
             name = meta.name(claim)
-            existing = self.claims.get(key_of(claim))
+            existing = self.claims.get(meta.key(claim))
             if existing is not None:
                 if meta.is_deleting(existing):
                     self._record_event(owner, "create", f"Pod {pod}", ValueError(f"pvc {name} is being deleted"))
@@ -148,7 +147,7 @@ class StatefulSetController(BaseController):
 
     async def _create_pod(self, owner: v1.StatefulSet, pod: v1.Pod) -> None:
         try:
-            self.pods.informer.expect(await self.pods_api.create(pod), lambda _: self.queue.add(key_of(owner)))
+            self.pods.informer.expect(await self.pods_api.create(pod), lambda _: self.queue.add(meta.key(owner)))
         except ApiError as error:
             if error.already_exists or error.namespace_terminating:
                 return  # its watch event requeues the set, or the namespace is terminating

@@ -6,6 +6,7 @@ everything at once, except for updates, which take ``maxUnavailable`` pods at a 
 
 from dataclasses import dataclass, field
 
+from minik8s.api.pod import is_active, is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.statefulset.identity import ordinal_of, ordinals
 from minik8s.controllers.util import pods
@@ -47,7 +48,7 @@ def _revision(pod: v1.Pod) -> str:
 
 
 def _is_running_and_ready(pod: v1.Pod) -> bool:
-    return (pod.get("status") or {}).get("phase") == "Running" and pods.is_ready(pod)
+    return (pod.get("status") or {}).get("phase") == "Running" and is_ready(pod)
 
 
 def _is_pending(pod: v1.Pod) -> bool:
@@ -162,7 +163,7 @@ class _StatefulSetSync:
         outdated = [
             ordinal
             for ordinal, pod in self.wanted.items()
-            if ordinal >= lowest and _revision(pod) != self.update and pods.is_active(pod)
+            if ordinal >= lowest and _revision(pod) != self.update and is_active(pod)
         ]
         budget = max_unavailable - (len(self.ordinals) - len(available))
         for ordinal in sorted(outdated, reverse=True):
@@ -184,7 +185,7 @@ class _StatefulSetSync:
                 self.plan.create.append((ordinal, self._revision_for(ordinal)))
                 if self.monotonic or len(self.plan.create) == _BURST:
                     return True
-            elif pods.is_terminal(pod):
+            elif is_terminal(pod):
                 self._replace(pod)
                 if self.monotonic:
                     return True

@@ -12,7 +12,6 @@ from minik8s.apimachinery.meta import ObjectT, ReadOnlyObject
 from minik8s.apimachinery.selectors import Selector
 from minik8s.controllers.util.expectations import ControllerExpectations
 from minik8s.kubeclient import Informer, labelindex
-from minik8s.kubeclient.informer import key_of
 
 #: The kinds whose controllers own other objects.
 Workload = v1.DaemonSet | v1.Deployment | v1.Job | v1.ReplicaSet | v1.StatefulSet
@@ -68,7 +67,7 @@ class Dependents(Generic[_Owner]):
         if reference is None or reference["kind"] != self._kind:
             return None
         owner = self._owners.get(f"{meta.namespace(dependent)}/{reference['name']}")
-        return key_of(owner) if owner is not None and meta.uid(owner) == reference["uid"] else None
+        return meta.key(owner) if owner is not None and meta.uid(owner) == reference["uid"] else None
 
     def _on_add(self, dependent: ReadOnlyObject) -> None:
         if meta.is_deleting(dependent):  # already terminating, as seen after a restart or a relist
@@ -108,4 +107,4 @@ class Dependents(Generic[_Owner]):
             return
         for owner in labelindex.may_select(self._owners, dependent):
             if self._selector(owner).matches(meta.labels(dependent)):
-                self._enqueue(key_of(owner))
+                self._enqueue(meta.key(owner))

@@ -6,13 +6,13 @@ ready since) are computed once per pod change, and a sync only sums them.
 
 from collections.abc import Iterable
 
+from minik8s.api.pod import is_active, is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.selectors import Selector
 from minik8s.controllers.util import pods
 from minik8s.controllers.util.controller_ref import controller_index, owned_index
 from minik8s.kubeclient import Informer, labelindex
-from minik8s.kubeclient.informer import key_of
 
 #: With this many orphaned pods in a namespace, an owner uses the label index instead of scanning them all.
 _MANY_ORPHANS = 100
@@ -25,12 +25,12 @@ class Pod:
 
     def __init__(self, obj: v1.Pod) -> None:
         self.object = obj
-        self.key = key_of(obj)
+        self.key = meta.key(obj)
         self.labels: dict[str, str] = meta.labels(obj)
-        self.active = pods.is_active(obj)
-        self.ready = pods.is_ready(obj)
+        self.active = is_active(obj)
+        self.ready = is_ready(obj)
         self.ready_since = pods.ready_since(obj) if self.ready else 0.0
-        self.terminating = meta.is_deleting(obj) and not pods.is_terminal(obj)
+        self.terminating = meta.is_deleting(obj) and not is_terminal(obj)
 
     def available(self, min_ready_seconds: int, now: float) -> bool:
         if not self.ready:
@@ -64,7 +64,7 @@ class PodIndex:
         orphans = self._by_owner.get(f"{namespace}/", {})
         if selector is None or len(orphans) < _MANY_ORPHANS or not labelindex.required_labels(selector):
             return orphans.values()
-        keys = map(key_of, labelindex.selected(self.informer, namespace, selector))
+        keys = map(meta.key, labelindex.selected(self.informer, namespace, selector))
         return [orphans[key] for key in keys if key in orphans]
 
     def on_node(self, node: str) -> list[v1.Pod]:
@@ -88,6 +88,6 @@ class PodIndex:
         (owner,) = controller_index(obj)
         owned = self._by_owner.get(owner)
         if owned is not None:
-            owned.pop(key_of(obj), None)
+            owned.pop(meta.key(obj), None)
             if not owned:
                 del self._by_owner[owner]

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from minik8s.api.pod import is_active, is_ready
 from minik8s.api.podresources import is_sidecar
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
@@ -16,20 +17,6 @@ DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 _COST = re.compile(r"-\d{1,10}|0|[1-9]\d{0,9}", re.ASCII)
 
 _PHASES = {"Pending": 0, "Unknown": 1, "Running": 2}
-
-
-def is_terminal(pod: v1.Pod) -> bool:
-    """Return whether the pod's phase is Succeeded or Failed."""
-    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
-
-
-def is_active(pod: v1.Pod) -> bool:
-    """Return whether the pod counts as a replica: it is neither terminal nor being deleted."""
-    return not is_terminal(pod) and not meta.is_deleting(pod)
-
-
-def is_ready(pod: v1.Pod) -> bool:
-    return meta.condition_is_true(pod, "Ready")
 
 
 def ready_since(pod: v1.Pod) -> float:

@@ -3,11 +3,10 @@
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from minik8s.api.pod import is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.selectors import from_set
-from minik8s.controllers.util import pods
 from minik8s.kubeclient import Informer, labelindex
-from minik8s.kubeclient.informer import key_of
 
 
 def _selector(service: v1.Service) -> dict[str, str]:
@@ -26,8 +25,8 @@ def _endpoint_facts(pod: v1.Pod) -> tuple[Any, ...]:
         spec.get("nodeName"),
         spec.get("hostname"),
         spec.get("subdomain"),
-        pods.is_ready(pod),
-        pods.is_terminal(pod),
+        is_ready(pod),
+        is_terminal(pod),
         meta.is_deleting(pod),
         meta.uid(pod),
     )
@@ -75,10 +74,10 @@ class ServicePods:
     # --- services
 
     def _service_added(self, service: v1.Service) -> None:
-        key = key_of(service)
+        key = meta.key(service)
         selector = _selector(service)
         selected = labelindex.selected(self._pods, meta.namespace(service), from_set(selector)) if selector else ()
-        members = set(map(key_of, selected))
+        members = set(map(meta.key, selected))
         for pod_key in self._members.get(key, set()) - members:
             self._services_of[pod_key].discard(key)
         for pod_key in members:
@@ -88,12 +87,12 @@ class ServicePods:
 
     def _service_updated(self, old: v1.Service, new: v1.Service) -> None:
         if _selector(old) == _selector(new):
-            self._changed(key_of(new))
+            self._changed(meta.key(new))
         else:
             self._service_added(new)
 
     def _service_deleted(self, service: v1.Service) -> None:
-        key = key_of(service)
+        key = meta.key(service)
         for pod_key in self._members.pop(key, ()):
             self._services_of[pod_key].discard(key)
         self._changed(key)
@@ -107,7 +106,7 @@ class ServicePods:
         for service in labelindex.may_select(self._services, pod):
             selector = _selector(service).items()
             if selector and selector <= labels:
-                service_keys.add(key_of(service))
+                service_keys.add(meta.key(service))
         return service_keys
 
     def _set_services(self, pod_key: str, new_services: set[str]) -> Iterable[str]:
@@ -124,16 +123,16 @@ class ServicePods:
         return sorted(old_services | new_services)
 
     def _pod_added(self, pod: v1.Pod) -> None:
-        for key in self._set_services(key_of(pod), self._matching(pod)):
+        for key in self._set_services(meta.key(pod), self._matching(pod)):
             self._changed(key)
 
     def _pod_updated(self, old: v1.Pod, new: v1.Pod) -> None:
         if meta.labels(old) != meta.labels(new):
             self._pod_added(new)
         elif _endpoint_facts(old) != _endpoint_facts(new):
-            for key in sorted(self._services_of.get(key_of(new), ())):
+            for key in sorted(self._services_of.get(meta.key(new), ())):
                 self._changed(key)
 
     def _pod_deleted(self, pod: v1.Pod) -> None:
-        for key in self._set_services(key_of(pod), set()):
+        for key in self._set_services(meta.key(pod), set()):
             self._changed(key)

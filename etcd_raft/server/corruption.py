@@ -12,6 +12,7 @@ from minik8s.etcd_raft.server.hashing import hash_keys
 from minik8s.etcd_raft.server.member import Member
 from minik8s.etcd_raft.server.node import Fatal
 from minik8s.etcd_raft.server.peers import PeerError
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -46,5 +47,5 @@ async def _fetch_peer_hash(member: Member, urls: list[str], revision: int) -> An
         try:
             return await member.transport.call_url(url, "hash", revision)
         except (OSError, PeerError, TimeoutError, asyncio.IncompleteReadError) as error:
-            log.warning("cannot compare keys with %s: %s", url, str(error) or type(error).__name__)
+            log.warning("cannot compare keys with %s: %s", url, error_text(error))
     return None

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.util.formats.duration import SECOND, parse_nanoseconds
+from minik8s.util.strconv import parse_bool
 
 _OFF = ("", "false", "0")
 
@@ -348,11 +349,9 @@ def _add_boolean(flag_parser: argparse.ArgumentParser, *names: str, default: boo
 
 
 def boolean(text: str) -> bool:
-    if text.lower() in ("true", "1", "t"):
-        return True
-    if text.lower() in ("false", "0", "f"):
-        return False
-    raise argparse.ArgumentTypeError(f"{text!r} is neither true nor false")
+    if (value := parse_bool(text)) is None:
+        raise argparse.ArgumentTypeError(f"{text!r} is neither true nor false")
+    return value
 
 
 def seconds(text: str) -> float:

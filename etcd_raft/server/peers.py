@@ -27,6 +27,7 @@ from minik8s.etcd_raft.server.config import address
 from minik8s.etcd_raft.tlsinfo import TLS, client_context, server_context
 from minik8s.util import wait
 from minik8s.util.backoff import Backoff
+from minik8s.util.errors import error_text
 from minik8s.util.host import system
 from minik8s.util.retrylog import RetryLog
 
@@ -414,7 +415,7 @@ class Transport:
             reply = {"value": await self.handle_rpc(method, argument)}
         except Exception as error:  # every failure must reach the caller
             code = error.code if isinstance(error, StoreError) else ""
-            reply = {"error": str(error) or type(error).__name__, "code": code}
+            reply = {"error": error_text(error), "code": code}
         with contextlib.suppress(OSError):
             _write(writer, _frame(_RESPONSE, call_id + json.dumps(reply).encode()))
 

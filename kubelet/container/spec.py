@@ -96,10 +96,6 @@ def phase(pod: v1.Pod) -> str:
     return (pod.get("status") or {}).get("phase") or "Pending"
 
 
-def is_terminal(pod: v1.Pod) -> bool:
-    return phase(pod) in ("Succeeded", "Failed")
-
-
 def full_name(pod: v1.Pod) -> str:
     """Return ``name_namespace(uid)``, the form used in events and logs."""
     meta = pod["metadata"]

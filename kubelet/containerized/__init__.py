@@ -10,7 +10,6 @@ The host is the mount namespace of the process that started this container. That
 CAP_SYS_ADMIN, but nothing of the host's mount propagation, its PID 1 or what serves the engine's socket.
 """
 
-import codecs
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -53,7 +52,6 @@ def on_host() -> Iterator[None]:
     """
     with ExitStack() as stack:
         if is_enabled():
-            codecs.lookup("unicode_escape")  # reading mountinfo would import it
             own = os.open("/proc/thread-self/ns/mnt", os.O_RDONLY)
             stack.callback(os.close, own)
             stack.callback(os.chdir, os.getcwd())

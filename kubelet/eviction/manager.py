@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from minik8s.api.pod import is_terminal
 from minik8s.api.tolerations import matching
 from minik8s.apimachinery import v1
 from minik8s.kubelet.admission import Rejection
@@ -30,6 +31,7 @@ from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.podworkers import PodWorkers
 from minik8s.kubelet.status.manager import StatusManager
 from minik8s.kubelet.thresholds import Observations, PressureTracker, Threshold
+from minik8s.util.errors import error_text
 from minik8s.util.host import du
 from minik8s.util.world import current_world
 
@@ -144,7 +146,7 @@ class EvictionManager:
                 await self.synchronize(workers)
                 await self._collect_images_if_due(started)
             except (RuntimeServiceError, OSError) as error:  # includes TimeoutError
-                log.warning("cannot measure pod resource usage: %s", str(error) or type(error).__name__)
+                log.warning("cannot measure pod resource usage: %s", error_text(error))
             elapsed = current_world().monotonic() - started
             await asyncio.sleep(max(self._options.housekeeping_interval, _PAUSE_FACTOR * elapsed))
 
@@ -171,7 +173,7 @@ class EvictionManager:
         """Return whether evicting the pod could free anything. For a deleted one, it cuts the grace period short."""
         if spec.is_deleting(pod):
             return bool(self._cache.pod(pod["metadata"]["uid"]).running)
-        return not spec.is_terminal(pod)
+        return not is_terminal(pod)
 
     def _is_stopping(self, workers: PodWorkers) -> bool:
         """Return whether the last evicted pod has yet to end. Once its containers have, it gets a limited time."""
@@ -179,7 +181,7 @@ class EvictionManager:
             return True
         is_recent = current_world().monotonic() < self._cleanup_deadline
         return is_recent and any(
-            pod["metadata"]["uid"] == self._last_evicted and not spec.is_terminal(pod) for pod in workers.pods()
+            pod["metadata"]["uid"] == self._last_evicted and not is_terminal(pod) for pod in workers.pods()
         )
 
     async def _relieve_pressure(
@@ -211,7 +213,7 @@ class EvictionManager:
 
         Until then an evicted pod keeps its writable layers and logs, so its eviction frees nothing.
         """
-        finished = [pod["metadata"]["uid"] for pod in workers.pods() if spec.is_terminal(pod)]
+        finished = [pod["metadata"]["uid"] for pod in workers.pods() if is_terminal(pod)]
         containers = [container for uid in finished for container in self._cache.pod(uid).containers]
         removed = False
         for container in containers:

@@ -3,6 +3,7 @@
 A real runtime outlives its kubelet. The hollow one stores nothing, but the API server has all that it knew.
 """
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubelet.container import labels, spec
@@ -21,7 +22,7 @@ def adopt(runtime: HollowRuntime, pod: v1.Pod) -> None:
     """Give the runtime the sandbox and containers that the pod's status reports, if any."""
     metadata = pod["metadata"]
     status = pod.get("status") or {}
-    if not status.get("podIP") or spec.is_terminal(pod):
+    if not status.get("podIP") or is_terminal(pod):
         return
     sandbox = PodSandboxStatus(
         new_id(),

@@ -5,10 +5,10 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from minik8s.api import hollow
-from minik8s.apimachinery import v1
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Informer
-from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler, key_of
+from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler
 from minik8s.kubeclient.sharing import share_equal_parts
 from minik8s.kubelet.hollow.events import EventLimiter
 from minik8s.kubelet.hollow.options import Options
@@ -116,7 +116,7 @@ class Shared:
         if node not in self.numbers:
             return {"metadata": {field: metadata[field] for field in _IDENTITY}, "spec": {"nodeName": node}}
         metadata.pop("managedFields", None)
-        share_equal_parts(pod, self.pods.get(key_of(pod)) or self._template(metadata.get("generateName", ""), pod))
+        share_equal_parts(pod, self.pods.get(meta.key(pod)) or self._template(metadata.get("generateName", ""), pod))
         if reported := self.statuses.get(metadata["uid"]):
             share_equal_parts(pod, {"status": reported})
         return pod

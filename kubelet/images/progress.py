@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
+from minik8s.util.formats.sizes import megabytes
+
 
 class PullProgress:
     """Downloaded and total bytes of the layers that a pull has to fetch."""
@@ -33,8 +35,8 @@ class PullProgress:
         if not total:
             return ""
         if downloaded == total:
-            return f"unpacking {total / 1e6:.1f} MB"
-        return f"{downloaded / 1e6:.1f} of {total / 1e6:.1f} MB ({100 * downloaded // total}%)"
+            return f"unpacking {megabytes(total)}"
+        return f"{downloaded / 1e6:.1f} of {megabytes(total)} ({100 * downloaded // total}%)"
 
 
 _current: ContextVar[PullProgress | None] = ContextVar("pull_progress", default=None)

@@ -6,6 +6,7 @@ There is one runtime, so a pod that asks for another, such as a stronger sandbox
 from minik8s.apimachinery import v1
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.util.errors import error_text
 
 #: The handler names that select the default runtime.
 HANDLERS = ("", "runc")
@@ -27,7 +28,7 @@ class RuntimeClasses:
         try:
             handler = (await self._api.get(name)).get("handler", "")
         except (ApiError, TransportError) as error:
-            raise RuntimeServiceError(f"failed to get sandbox runtime: {str(error) or type(error).__name__}") from None
+            raise RuntimeServiceError(f"failed to get sandbox runtime: {error_text(error)}") from None
         if not self._supports(handler):
             raise RuntimeServiceError(f'no runtime for "{handler}" is configured')
 

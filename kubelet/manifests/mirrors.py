@@ -5,7 +5,6 @@ from collections.abc import Callable
 
 from minik8s.apimachinery import meta, v1
 from minik8s.kubeclient import Client, Controller, Informer, ResourceClient
-from minik8s.kubeclient.informer import key_of
 from minik8s.kubelet.container.spec import is_mirror
 from minik8s.kubelet.manifests.staticpods import StaticPods
 from minik8s.kubelet.status.manager import StatusManager
@@ -52,7 +51,7 @@ class MirrorPodController:
 
     def _enqueue_mirror_pod(self, pod: v1.Pod) -> None:
         if is_mirror(pod):
-            self._loop.queue.add(key_of(pod))
+            self._loop.queue.add(meta.key(pod))
 
     async def _sync(self, key: str) -> None:
         """Create a missing mirror pod, delete an outdated or orphaned one, or direct the pod's status to it."""

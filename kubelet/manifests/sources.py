@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from minik8s.kubelet import nodeview
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -78,7 +79,7 @@ async def from_url(url: str, headers: Iterable[tuple[str, str]]) -> bytes:
                 if len(text) > MAX_BYTES:
                     raise Unreadable(_TOO_LONG)
     except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
-        raise Unreadable(str(error) or type(error).__name__) from None
+        raise Unreadable(error_text(error)) from None
     if not text:
         raise Unreadable("zero-length data received")
     return bytes(text)

@@ -10,10 +10,10 @@ import logging
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any
 
-from minik8s.apimachinery import v1
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import now_rfc3339
 from minik8s.componentbase import handlererrors
-from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler, key_of
+from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler
 from minik8s.kubelet import nodeview
 from minik8s.kubelet.inotify import SETTLED, Watcher
 from minik8s.kubelet.manifests import sources
@@ -29,7 +29,7 @@ def _call(handler: AddHandler[v1.Pod] | None, operation: str, pod: v1.Pod) -> No
         if handler:
             handler(pod)
     except Exception as error:
-        handlererrors.report("pods", key_of(pod), operation, error)
+        handlererrors.report("pods", meta.key(pod), operation, error)
 
 
 class StaticPods:
@@ -61,7 +61,7 @@ class StaticPods:
         return self._active.get(key)
 
     def has(self, pod: v1.Pod) -> bool:
-        active = self._active.get(key_of(pod))
+        active = self._active.get(meta.key(pod))
         return active is not None and active["metadata"]["uid"] == pod["metadata"]["uid"]
 
     def on(
@@ -84,7 +84,7 @@ class StaticPods:
 
         Does nothing for any other pod.
         """
-        key = key_of(pod)
+        key = meta.key(pod)
         uid = pod["metadata"]["uid"]
         if uid not in self._terminating:
             return
@@ -108,7 +108,7 @@ class StaticPods:
                 log.error("manifest %s: %s", origin, error)
                 continue
             for pod in pods:
-                if pods_by_key.setdefault(key_of(pod), pod) is not pod:
+                if pods_by_key.setdefault(meta.key(pod), pod) is not pod:
                     log.error("manifest %s: another manifest has a pod of that name", origin)
         self._pods_by_source[source] = pods_by_key
         self._reconcile()

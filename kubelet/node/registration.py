@@ -20,7 +20,8 @@ from minik8s.kubelet.node.state import NodeState
 from minik8s.kubelet.options import Options
 from minik8s.util import wait
 from minik8s.util.backoff import Backoff
-from minik8s.util.retrylog import RetryLog, describe
+from minik8s.util.errors import error_text
+from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
 
@@ -117,7 +118,7 @@ class NodeRegistration:
                 log.info("registered as node %s", self._options.node_name)
                 return self.node
             except (ApiError, TransportError) as error:
-                self.failure = " ".join(describe(error).split())
+                self.failure = " ".join(error_text(error).split())
                 retries.failed("node not registered yet", error)
                 await asyncio.sleep(next(delays))
 

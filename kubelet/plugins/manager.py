@@ -10,6 +10,7 @@ from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet.inotify import GROWING, SETTLED, Watcher
 from minik8s.kubelet.plugins.handler import PluginError, PluginHandler
 from minik8s.util.backoff import Backoff
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -73,12 +74,12 @@ class PluginManager:
                     info._replace(endpoint=info.endpoint or str(socket))
                 )
             except (PluginError, ApiError, TransportError, OSError) as error:
-                await plugin.notify_status(str(error) or type(error).__name__)
+                await plugin.notify_status(error_text(error))
                 raise
             self._sockets[socket] = identity, info.type, info.name
             await plugin.notify_status()
         except (PluginError, ApiError, TransportError, OSError) as error:
-            log.warning("plugin %s: %s", socket.name, str(error) or type(error).__name__)
+            log.warning("plugin %s: %s", socket.name, error_text(error))
             return False
         finally:
             await plugin.close()

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any, Protocol
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import condition_is_true
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler
@@ -67,7 +68,7 @@ class PodDispatcher:
         active = self._workers.active_pods()
         worker = self._make_worker(pod, self._on_worker_gone)
         self._workers.add(worker)
-        if worker.has_sandbox or spec.is_deleting(pod) or spec.is_terminal(pod):
+        if worker.has_sandbox or spec.is_deleting(pod) or is_terminal(pod):
             return
         rejection = self._admit(pod, active)
         if rejection is not None:
@@ -83,7 +84,7 @@ class PodDispatcher:
             worker.update(pod)
         else:
             worker.renew(pod)  # the echo of our own status write
-            was_ended_by_others = worker.stage is Stage.SYNCING and spec.is_terminal(pod)
+            was_ended_by_others = worker.stage is Stage.SYNCING and is_terminal(pod)
             if was_ended_by_others or self._is_readiness_overwritten(old, pod):
                 worker.wake()
 

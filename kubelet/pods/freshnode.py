@@ -9,10 +9,11 @@ import logging
 from collections.abc import Container
 
 from minik8s.api import nodeaffinity
-from minik8s.apimachinery import v1
+from minik8s.apimachinery import meta, v1
 from minik8s.componentbase import handlererrors
 from minik8s.kubeclient import ApiError, Informer, TransportError
-from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler, key_of
+from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -48,7 +49,7 @@ class FreshNodePods:
             if uid in self._known or node is None or nodeaffinity.matches(pod["spec"], node):
                 add(pod)
             else:
-                self._held[uid] = key_of(pod), add
+                self._held[uid] = meta.key(pod), add
                 self._has_held.set()
 
         def on_update(old: v1.Pod, pod: v1.Pod) -> None:
@@ -73,7 +74,7 @@ class FreshNodePods:
             async with asyncio.timeout(_READ_SECONDS):
                 return await self._nodes.resource.get(self._node_name)
         except (ApiError, TransportError, TimeoutError) as error:
-            log.warning("cannot read the node, so its cached copy decides: %s", str(error) or type(error).__name__)
+            log.warning("cannot read the node, so its cached copy decides: %s", error_text(error))
             return None
 
     def _release(self, uid: str) -> None:

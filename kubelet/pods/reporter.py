@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping
 
+from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery import meta, v1
 from minik8s.kubelet import endings
 from minik8s.kubelet.container import spec
@@ -81,7 +82,7 @@ class StatusReporter:
         if held_back := self._held_back.pop(uid, None):  # it may be the only status that had the pod's addresses
             reported.update(meta.pick(held_back, "podIP", "podIPs"))
         self._resizer.update_status(pod, reported)
-        is_finished = reported["phase"] in ("Succeeded", "Failed")
+        is_finished = reported["phase"] in TERMINAL_PHASES
         only_sandbox = is_finished and observed.ready_sandboxes and not observed.running
         if await_sandbox and only_sandbox:
             self._held_back[uid] = reported
@@ -104,7 +105,7 @@ class StatusReporter:
         Succeeded and Failed tell other components that the pod's resources are free. So they are replaced by the
         pod's previous phase while a container or the sandbox still runs, and by Running while it holds DRA devices.
         """
-        if phase not in ("Succeeded", "Failed"):
+        if phase not in TERMINAL_PHASES:
             return phase
         if observed.running or observed.ready_sandboxes:  # the sandbox holds the pod's address and host ports
             return spec.phase(pod)
@@ -152,7 +153,7 @@ def _with_foreign(last: v1.PodStatus, server: v1.PodStatus) -> v1.PodStatus:
         if c["type"] in conditions.OWN or c.get("reason") == conditions.BY_KUBELET
     ]
     types = {c["type"] for c in kubelet_conditions}
-    is_final = server.get("phase") in ("Succeeded", "Failed")
+    is_final = server.get("phase") in TERMINAL_PHASES
     return {
         **last,
         **(meta.pick(server, "phase", "reason", "message") if is_final else {}),

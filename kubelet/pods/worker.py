@@ -21,6 +21,7 @@ from enum import Enum
 from functools import partial
 from typing import TYPE_CHECKING
 
+from minik8s.api.pod import TERMINAL_PHASES, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.kubeclient import ApiError, TransportError, failureevents
@@ -40,6 +41,7 @@ from minik8s.kubelet.resize.resizer import Resizer
 from minik8s.kubelet.status.termination import is_initialized
 from minik8s.kubelet.volumes.manager import VolumeFailure
 from minik8s.util.backoff import Backoff
+from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
 
 if TYPE_CHECKING:
@@ -84,7 +86,7 @@ class PodWorker:
     ) -> None:
         self.pod = resizer.with_allocation(pod)
         self.uid = pod["metadata"]["uid"]
-        self.stage = Stage.TERMINATING if spec.is_deleting(pod) or spec.is_terminal(pod) else Stage.SYNCING
+        self.stage = Stage.TERMINATING if spec.is_deleting(pod) or is_terminal(pod) else Stage.SYNCING
         self._on_gone = on_gone
         self._cache = cache
         self._prerequisites = prerequisites
@@ -175,7 +177,7 @@ class PodWorker:
         """
         if self.stage not in (Stage.SYNCING, Stage.TERMINATING) or self._rejection is not None:
             return False
-        return not spec.is_terminal(self.pod) or bool(self._cache.pod(self.uid).running)
+        return not is_terminal(self.pod) or bool(self._cache.pod(self.uid).running)
 
     @property
     def has_sandbox(self) -> bool:
@@ -220,7 +222,7 @@ class PodWorker:
                 log.info(
                     "pod %s: %s; retrying in %.1f s",
                     spec.full_name(self.pod),
-                    str(error) or type(error).__name__,
+                    error_text(error),
                     delay,
                 )
             except Exception as error:
@@ -257,7 +259,7 @@ class PodWorker:
 
     async def _step(self) -> float | None:
         if self.stage is Stage.SYNCING:
-            if self.removed or spec.is_deleting(self.pod) or spec.is_terminal(self.pod):
+            if self.removed or spec.is_deleting(self.pod) or is_terminal(self.pod):
                 self.stage = Stage.TERMINATING
             else:
                 delay = await self._sync_pod()
@@ -285,7 +287,7 @@ class PodWorker:
         self._prerequisites.watch(self.pod)
         self._prober.sync(self.pod, self._cache.pod(self.uid), self._cache.ips(self.uid)[0])
         status = self._report()
-        if status["phase"] in ("Succeeded", "Failed"):
+        if status["phase"] in TERMINAL_PHASES:
             self.stage = Stage.TERMINATING
             return None
         pod: v1.Pod = {**self.pod, "status": status}
@@ -302,7 +304,7 @@ class PodWorker:
             if self._timer is not None:
                 self._timer.cancel()
         # Any change in the runtime has woken the worker, whose next sync reports it. Start failures wake nobody.
-        if (had_failures or self._start_failures) and self._report()["phase"] in ("Succeeded", "Failed"):
+        if (had_failures or self._start_failures) and self._report()["phase"] in TERMINAL_PHASES:
             self.stage = Stage.TERMINATING
             return None
         return self._next_sync_in(retry_delay)

@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Callable
 
+from minik8s.api.pod import TERMINAL_PHASES, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.resources import linux_resources, qos_class
@@ -65,9 +66,7 @@ class Resizer:
         uid = pod["metadata"]["uid"]
         desired = self._desired.get(uid)
         if desired is not None:
-            others = [
-                other for other in self._pods() if other["metadata"]["uid"] != uid and not spec.is_terminal(other)
-            ]
+            others = [other for other in self._pods() if other["metadata"]["uid"] != uid and not is_terminal(other)]
             rejection = self._check_static_cpus(pod, desired) or plan.check_feasibility(
                 desired, self._node.allocatable, others
             )
@@ -152,7 +151,7 @@ class Resizer:
         if uid in self._in_progress and not meta.condition_is_true({"status": status}, plan.IN_PROGRESS):
             self._in_progress.remove(uid)
             self._record_event(pod, "Normal", "ResizeCompleted", plan.event_message(pod, "completed"))
-        if self._pending and uid not in self._pending and status.get("phase") in ("Succeeded", "Failed"):
+        if self._pending and uid not in self._pending and status.get("phase") in TERMINAL_PHASES:
             self._wake_pending()
 
     def forget(self, uid: str) -> None:

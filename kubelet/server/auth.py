@@ -13,6 +13,7 @@ from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.delegatedauth import DelegatingAuthenticator, DelegatingAuthorizer
 from minik8s.kubeclient.delegatedauth import User as User
 from minik8s.net.x509.certificate import CertificateError
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 _VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
@@ -66,7 +67,7 @@ class AuthFilter:
                     return
             except (ApiError, TransportError) as error:
                 attributes = f"user={user.name}, verb={verb}, resource=nodes, subresource={subresource}"
-                log.error("authorization error (%s): %s", attributes, str(error) or type(error).__name__)
+                log.error("authorization error (%s): %s", attributes, error_text(error))
                 raise Denied(500, f"Authorization error ({attributes})") from None
         listed = " ".join(candidates)
         raise Denied(403, f"Forbidden (user={user.name}, verb={verb}, resource=nodes, subresource(s)=[{listed}])\n")

@@ -11,6 +11,7 @@ from typing import BinaryIO
 from minik8s.apimachinery.meta import parse_time
 from minik8s.kubelet.inotify import Watcher
 from minik8s.kubelet.logfiles import rotated
+from minik8s.util.strconv import parse_bool
 
 _CHUNK = 64 * 1024
 _POLL_SECONDS = 0.25
@@ -38,7 +39,7 @@ class LogOptions:
         """Parse a request's query. ``now`` is the base of ``sinceSeconds``. Raises BadOptions."""
 
         def flag(name: str) -> bool:
-            return query.get(name, "").lower() in ("true", "1", "t")
+            return bool(parse_bool(query.get(name, "")))
 
         def number(name: str) -> int | None:
             text = query.get(name)

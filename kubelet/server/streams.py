@@ -20,6 +20,7 @@ from minik8s.kubelet.streaming.remotecommand import SpdyStreams, StreamOptions, 
 from minik8s.net import relay
 from minik8s.net.httprequest import encode_response_head
 from minik8s.net.websocket import WebSocket, handshake
+from minik8s.util.strconv import parse_bool
 
 log = logging.getLogger(__name__)
 
@@ -95,7 +96,7 @@ def port_forward(kubelet: Host) -> Handler:
 
 def _stream_options(request: Request) -> StreamOptions:
     def flag(name: str) -> bool:
-        return request.query_params.get(name, "").lower() in ("1", "true", "t")
+        return bool(parse_bool(request.query_params.get(name, "")))
 
     options = StreamOptions(flag("input"), flag("output"), flag("error"), flag("tty"))
     if not (options.stdin or options.stdout or options.stderr):

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import v1
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
@@ -97,7 +98,7 @@ class ShutdownManager:
 
     async def terminate_pods(self, workers: PodWorkers) -> None:
         """Fail the pods phase by phase, then wait briefly for their final statuses to be sent."""
-        pods = [pod for pod in workers.pods() if not spec.is_terminal(pod)]
+        pods = [pod for pod in workers.pods() if not is_terminal(pod)]
         for seconds, phase_pods in phases(self._periods, pods):
             log.info("terminating %d pods with a grace period of %d s", len(phase_pods), seconds)
             for pod in phase_pods:

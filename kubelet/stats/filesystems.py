@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.kubelet.stats import kernel
+from minik8s.util.errors import error_text
 from minik8s.util.host import du
 from minik8s.util.world import current_world
 
@@ -82,7 +83,7 @@ class FsStatsCache:
             used = await du.used(plain_directories)
             inodes = await du.used(plain_directories if self._inodes else (), inodes=True)
         except OSError as error:
-            log.warning("cannot measure disk usage: %s", str(error) or type(error).__name__)
+            log.warning("cannot measure disk usage: %s", error_text(error))
             used = {}
             inodes = {}
         for path in plain_directories:

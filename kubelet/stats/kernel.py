@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
+from minik8s.util.linux import mounts
 from minik8s.util.linux.cgroups import Hierarchies
 
 #: (metric name, the value of its own label such as ``device``, or "") -> value.
@@ -230,9 +231,8 @@ def process_file(pid: int, name: str) -> str:
 
 def writable_layer(pid: int) -> Path | None:
     """Return the upper directory of a process's root file system, or None if that is no overlay that we can see."""
-    for line in process_file(pid, "mountinfo").splitlines():
-        mount, _, source = line.partition(" - ")
-        if mount.split()[4] == "/" and source.startswith("overlay "):
-            upper = source.partition("upperdir=")[2].partition(",")[0].replace("\\040", " ")
+    for mount in mounts.parse(process_file(pid, "mountinfo")):
+        if mount.mount_point == "/" and mount.filesystem == "overlay":
+            upper = next((o.removeprefix("upperdir=") for o in mount.options if o.startswith("upperdir=")), "")
             return next((Path(p) for p in (upper, HOST_ROOT + upper) if upper[:1] == "/" and os.path.isdir(p)), None)
     return None

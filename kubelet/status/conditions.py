@@ -1,6 +1,7 @@
 """Derives the kubelet's pod conditions from the rest of the status. Upstream: ``pkg/kubelet/status/generate.go``."""
 
 from minik8s.api import restarts
+from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery import meta, v1
 from minik8s.kubelet.container import restartall, spec
 from minik8s.kubelet.status.termination import NEVER_STARTED
@@ -45,7 +46,7 @@ def foreign(status: v1.PodStatus) -> list[v1.Condition]:
 
 def _all_restarting(status: v1.PodStatus, *, restarting: bool) -> v1.Condition:
     condition: v1.Condition = {"type": restartall.CONDITION, "status": "False"}
-    if status["phase"] in ("Succeeded", "Failed"):
+    if status["phase"] in TERMINAL_PHASES:
         return {**condition, "reason": "PodCompleted" if status["phase"] == "Succeeded" else "PodFailed"}
     if not restarting:
         return condition

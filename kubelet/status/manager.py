@@ -8,6 +8,7 @@ so one patch is enough.
 
 import logging
 
+from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject, set_condition
 from minik8s.kubeclient import ApiError, Client, Controller, ResourceClient, WorkQueue
@@ -129,7 +130,7 @@ class StatusManager:
     def is_terminal_status_synced(self, uid: str) -> bool:
         """Return whether the API server has the pod's terminal status."""
         status = self.get(uid)
-        return status is None or (status["phase"] in ("Failed", "Succeeded") and self.is_synced(uid))
+        return status is None or (status["phase"] in TERMINAL_PHASES and self.is_synced(uid))
 
     def delete_pod(self, pod: v1.Pod) -> None:
         """Queue the final deletion of a terminated pod from the API server, after its last status is sent.

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
+from minik8s.api.pod import TERMINAL_PHASES, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.kubelet.container import restartall, spec
 from minik8s.kubelet.container.failures import Failure
@@ -55,7 +56,7 @@ def generate(pod: v1.Pod, observed: ObservedPod, inputs: Inputs) -> v1.PodStatus
     old = pod.get("status") or {}
     status = _carried_over(old)
     status.setdefault("startTime", inputs.now)
-    if (generation := pod["metadata"].get("generation")) and not spec.is_terminal(pod):  # else nothing acts on it
+    if (generation := pod["metadata"].get("generation")) and not is_terminal(pod):  # else nothing acts on it
         status["observedGeneration"] = generation
     status["hostIP"] = inputs.host_ips[0]
     status["hostIPs"] = [{"ip": ip} for ip in inputs.host_ips]
@@ -78,7 +79,7 @@ def generate(pod: v1.Pod, observed: ObservedPod, inputs: Inputs) -> v1.PodStatus
         if not observed.containers and not old.get("containerStatuses"):
             status.pop("initContainerStatuses", None)
             status.pop("containerStatuses", None)
-    elif old.get("phase") in ("Succeeded", "Failed"):
+    elif old.get("phase") in TERMINAL_PHASES:
         status["phase"] = old["phase"]
     elif restarting:  # the containers that are killed for it have not failed
         status["phase"] = "Pending" if phase(pod, status) == "Pending" else "Running"
@@ -86,7 +87,7 @@ def generate(pod: v1.Pod, observed: ObservedPod, inputs: Inputs) -> v1.PodStatus
         status["phase"] = phase(pod, status, terminal=inputs.terminating)
     has_sandbox = bool(observed.ready_sandboxes)
     cut_short = status["phase"] == "Failed" and not inputs.rejected and _ended_while_pending(pod, status)
-    if inputs.terminating and status["phase"] in ("Succeeded", "Failed") and not has_sandbox:
+    if inputs.terminating and status["phase"] in TERMINAL_PHASES and not has_sandbox:
         _end_waiting_containers(status, was_initialized=inputs.was_initialized)
     conditions.update(pod, status, has_sandbox=has_sandbox, now=inputs.now, cut_short=cut_short, restarting=restarting)
     return status
@@ -95,7 +96,7 @@ def generate(pod: v1.Pod, observed: ObservedPod, inputs: Inputs) -> v1.PodStatus
 def _carried_over(old: v1.PodStatus) -> v1.PodStatus:
     """Copy the previous status. Its ``reason`` and ``message`` are kept only if the pod has ended."""
     status = old.copy()
-    if old.get("phase") not in ("Succeeded", "Failed"):
+    if old.get("phase") not in TERMINAL_PHASES:
         status.pop("reason", None)
         status.pop("message", None)
     status["conditions"] = [c.copy() for c in old.get("conditions") or []]
@@ -104,7 +105,7 @@ def _carried_over(old: v1.PodStatus) -> v1.PodStatus:
 
 def _ended_while_pending(pod: v1.Pod, status: v1.PodStatus) -> bool:
     """Return whether a pod is Failed only because it was terminated before all its containers had started."""
-    if spec.is_terminal(pod):
+    if is_terminal(pod):
         return (meta.get_condition(pod, "ContainersReady") or {}).get("reason") == "ContainersNotReady"
     return phase(pod, status) == "Pending"
 
@@ -136,7 +137,7 @@ def _end_waiting_containers(status: v1.PodStatus, *, was_initialized: bool) -> N
 def _set_pod_ips(pod: v1.Pod, observed: ObservedPod, inputs: Inputs, status: v1.PodStatus) -> None:
     if observed.ready_sandboxes:
         ips = observed.ips or inputs.host_ips
-    elif spec.is_host_network(pod) and not inputs.terminating and not spec.is_terminal(pod):
+    elif spec.is_host_network(pod) and not inputs.terminating and not is_terminal(pod):
         ips = inputs.host_ips  # known before there is a sandbox
     else:
         return  # a terminated pod keeps its last IP

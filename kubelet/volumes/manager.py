@@ -47,6 +47,7 @@ from minik8s.kubelet.volumes.pvc import ClaimError, ClaimVolumes, NodeAffinityEr
 from minik8s.kubelet.volumes.tokens import TokenManager
 from minik8s.kubelet.volumes.volumestate import MountedVolume, held_by_sandbox
 from minik8s.kubelet.volumes.volumeusage import volumes_in_use
+from minik8s.util.errors import error_text
 
 if TYPE_CHECKING:
     from minik8s.kubelet.volumes.certificates import CertificateProjections
@@ -280,7 +281,7 @@ class VolumeManager:
         except ApiError as error:
             raise VolumeError(f"failed to fetch token: {error}") from None
         except TransportError as error:
-            raise VolumeError(f"failed to fetch token: {str(error) or type(error).__name__}") from None
+            raise VolumeError(f"failed to fetch token: {error_text(error)}") from None
 
     # --- for containers -----------------------------------------------------------------------------------------
 

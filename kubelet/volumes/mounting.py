@@ -4,11 +4,10 @@ import asyncio
 import errno
 import logging
 import os
-from collections.abc import Iterator
 from pathlib import Path
 
 from minik8s.util.host import trees
-from minik8s.util.linux import syscalls
+from minik8s.util.linux import mounts, syscalls
 
 log = logging.getLogger(__name__)
 
@@ -20,15 +19,7 @@ def is_mount(path: Path) -> bool:
 def below(path: Path) -> list[Path]:
     """Return the mount points at or below a path, in mount order."""
     prefix = os.path.join(path, "")
-    return [Path(target) for target, _ in _mounts() if f"{target}/".startswith(prefix)]
-
-
-def _mounts() -> Iterator[tuple[str, bool]]:
-    """Yield each mount point and whether its propagation is shared."""
-    for line in Path("/proc/self/mountinfo").read_bytes().splitlines():
-        words = line.split(b" ")
-        target = words[4].decode("unicode_escape").encode("latin-1")  # spaces and the like are octal escapes
-        yield os.fsdecode(target), words[6].startswith(b"shared:")
+    return [Path(m.mount_point) for m in mounts.read() if f"{m.mount_point}/".startswith(prefix)]
 
 
 def is_mounted(path: Path) -> bool:
@@ -38,7 +29,7 @@ def is_mounted(path: Path) -> bool:
 
 def share(path: Path) -> None:
     """Make a directory a shared mount, so that a container's mounts below it propagate to the node."""
-    shared = {Path(target): is_shared for target, is_shared in _mounts() if path.is_relative_to(target)}
+    shared = {Path(m.mount_point): "shared" in m.tags for m in mounts.read() if path.is_relative_to(m.mount_point)}
     if shared[max(shared, key=lambda target: len(target.parts))]:
         return
     tree = syscalls.open_tree(str(path), action=f"bind {path}")

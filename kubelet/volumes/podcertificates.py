@@ -16,15 +16,16 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.hazmat.primitives.asymmetric.types import CertificateIssuerPrivateKeyTypes
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from minik8s.apimachinery import v1
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object, ReadOnlyObject, parse_time
 from minik8s.kubeclient import ApiError, Client, Informer, TransportError
-from minik8s.kubeclient.informer import key_of, without_managed_fields
+from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.volumes.payload import VolumeError
 from minik8s.kubelet.volumes.sharedwatch import SharedWatch
 from minik8s.kubelet.volumes.trustbundles import pem_certificates
+from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
@@ -105,7 +106,7 @@ class PodCertificateManager:
 
     def _deleted(self, request: Object) -> None:
         for projection in self._projections.get(request["spec"]["podUID"], {}).values():
-            if projection.pending is not None and projection.pending.name == key_of(request):
+            if projection.pending is not None and projection.pending.name == meta.key(request):
                 projection.pending.abandon_at = 0.0
 
     async def credentials(self, pod: v1.Pod, position: tuple[str, int], source: ReadOnlyObject) -> Credentials:
@@ -120,10 +121,10 @@ class PodCertificateManager:
             if _needs_request(projection):
                 projection.pending = await self._request(pod, source)
         except (ApiError, TransportError, VolumeError) as error:
-            problem = f"while creating PodCertificateRequest: {str(error) or type(error).__name__}"
+            problem = f"while creating PodCertificateRequest: {error_text(error)}"
             if projection.issued is None:
                 raise VolumeError(problem) from None
-            log.warning("certificate of pod %s not renewed: %s", key_of(pod), problem)
+            log.warning("certificate of pod %s not renewed: %s", meta.key(pod), problem)
         if projection.issued is None:
             raise VolumeError(projection.refusal or "credential bundle is not issued yet")
         self._warn_if_stale(pod, projection.issued, projection.warned)
@@ -181,7 +182,7 @@ class PodCertificateManager:
                 "spec": spec,
             }
         )
-        return _Pending(key_of(created), key, current_world().time() + _ASSUME_DELETED_SECONDS)
+        return _Pending(meta.key(created), key, current_world().time() + _ASSUME_DELETED_SECONDS)
 
     def _warn_if_stale(self, pod: v1.Pod, issued: Credentials, warned: set[str]) -> None:
         for reason, message, deadline in (

@@ -6,14 +6,13 @@ node, and others would write below it to the wrong place.
 """
 
 import os
-import re
 from dataclasses import replace
 from pathlib import Path
 
 from minik8s.kubelet import containerized
 from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.criapi import Mount
-from minik8s.util.linux import netns, syscalls
+from minik8s.util.linux import mounts, netns, syscalls
 from minik8s.util.linux.privileges import has_root
 
 
@@ -29,17 +28,17 @@ def limit(mount: Mount, *, is_native: bool) -> Mount:
         elif is_native:
             raise config_error(f"{refusal}: this cluster has no namespaces of its own (see: mk8s doctor)")
     with containerized.on_host():
-        limited = possible(mount, _mountinfo())
+        limited = possible(mount, mounts.read())
     if is_bidirectional and limited.propagation != mount.propagation:
         remedy = "run `sudo mount --make-rshared /` on the node's machine"
         raise config_error(f"{refusal}: {limited.host_path} is not on a shared mount: {remedy}")
     return mount if is_native else limited
 
 
-def possible(mount: Mount, mountinfo: str) -> Mount:
-    """Return ``mount`` with the most propagation that its source allows, given the text of ``/proc/self/mountinfo``."""
+def possible(mount: Mount, table: list[mounts.MountInfo]) -> Mount:
+    """Return ``mount`` with the most propagation that its source allows, given the ``table`` of mounts."""
     source = Path(os.path.realpath(mount.host_path))
-    found = _mount_of(source, mountinfo)
+    found = _mount_of(source, table)
     if found is None:  # in a chroot
         return mount
     _, tags = found
@@ -51,7 +50,7 @@ def possible(mount: Mount, mountinfo: str) -> Mount:
 
 def _share_in_own_namespace(source: str, refusal: str) -> None:
     """Share the mount of ``source`` in a rootless cluster's mount namespace. The machine's mounts do not change."""
-    if found := _mount_of(Path(os.path.realpath(source)), _mountinfo()):
+    if found := _mount_of(Path(os.path.realpath(source)), mounts.read()):
         target, _ = found
         try:
             syscalls.mount("", str(target), flags=syscalls.MS_SHARED | syscalls.MS_REC, action=f"share {target}")
@@ -59,16 +58,7 @@ def _share_in_own_namespace(source: str, refusal: str) -> None:
             raise config_error(f"{refusal}: {error}: run the cluster as root") from error
 
 
-def _mountinfo() -> str:
-    return Path("/proc/self/mountinfo").read_text(errors="surrogateescape")
-
-
-def _mount_of(source: Path, mountinfo: str) -> tuple[Path, set[str]] | None:
+def _mount_of(source: Path, table: list[mounts.MountInfo]) -> tuple[Path, frozenset[str]] | None:
     """Return the innermost mount point that has ``source``, and its tags, such as ``shared``."""
-    tags = {}
-    for line in mountinfo.splitlines():
-        words = line.split(" ")
-        target = Path(re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), words[4]))
-        if source.is_relative_to(target):
-            tags[target] = {word.partition(":")[0] for word in words[6 : words.index("-", 6)]}
+    tags = {Path(m.mount_point): m.tags for m in table if source.is_relative_to(m.mount_point)}
     return max(tags.items(), key=lambda pair: len(pair[0].parts), default=None)

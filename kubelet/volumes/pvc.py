@@ -22,6 +22,7 @@ from minik8s.kubelet.volumes.local import LocalVolumes
 from minik8s.kubelet.volumes.payload import VolumeError
 from minik8s.kubelet.volumes.plugin import VolumePlugin
 from minik8s.kubelet.volumes.volumestate import held_by_sandbox
+from minik8s.util.errors import error_text
 from minik8s.util.strconv import parse_int64
 
 _PROTECTION = "kubernetes.io/pvc-protection"
@@ -270,7 +271,7 @@ async def _fetch(what: str, request: Awaitable[Object]) -> Object:
     try:
         return await request
     except (ApiError, TransportError) as error:
-        raise ClaimError(f"failed to fetch {what} from API server: {str(error) or type(error).__name__}") from None
+        raise ClaimError(f"failed to fetch {what} from API server: {error_text(error)}") from None
 
 
 def _is_provisioned_locally(volume: ReadOnlyObject) -> bool:

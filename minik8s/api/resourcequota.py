@@ -8,6 +8,7 @@ Resource names are those of ``ResourceQuota.spec.hard``: ``requests.cpu``, ``ser
 import time
 from collections.abc import Callable, Iterable
 
+from minik8s.api.pod import is_terminal
 from minik8s.api.podresources import Amounts, add, amounts, pod_limits, pod_requests
 from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
@@ -100,7 +101,7 @@ class PodEvaluator(Evaluator):
         """Report whether a pod's resources count against quota. They do not if it has succeeded or failed, or if its
         deletion is overdue by more than its grace period.
         """
-        if (pod.get("status") or {}).get("phase") in ("Failed", "Succeeded"):
+        if is_terminal(pod):
             return False
         metadata = pod["metadata"]
         grace = metadata.get("deletionGracePeriodSeconds")

@@ -82,7 +82,7 @@ def format_micro(seconds: float) -> str:
 
 def parse_time(text: str) -> float:
     """Parse an RFC 3339 time, with or without a fraction, into seconds since the epoch."""
-    return datetime.fromisoformat(text.replace("Z", "+00:00") if text.endswith("Z") else text).timestamp()
+    return datetime.fromisoformat(text).timestamp()
 
 
 # --- identity ---------------------------------------------------------------------------------------------------

@@ -16,11 +16,11 @@ from typing import Any, TypeVar
 
 import docker
 
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import address as parse_address
 from minik8s.apimachinery.addresspool import AddressPool, Unavailable
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud.provider import CloudError, Instance, Unservable, require_loopback_client, require_node_ports
-from minik8s.kubeclient.informer import key_of
 
 log = logging.getLogger(__name__)
 
@@ -88,7 +88,7 @@ class DockerCloud:
         self._api.close()
 
     async def ensure_balancer(self, service: Object, nodes: Sequence[Object]) -> list[Object]:
-        await self.ensure_relay(key_of(service), _node_ports(service), internal_ips(nodes))
+        await self.ensure_relay(meta.key(service), _node_ports(service), internal_ips(nodes))
         return [{"ip": _HOST, "ipMode": "Proxy"}]
 
     async def ensure_relay(self, key: str, ports: Ports, backends: Iterable[str]) -> None:

@@ -6,7 +6,6 @@ from ipaddress import IPv4Network
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.apimachinery.meta import Object
-from minik8s.kubeclient.informer import key_of
 
 _MACHINE_ADDRESS = "minik8s.io/machine-address"
 
@@ -30,7 +29,7 @@ class MachinePorts:
         older = [other for other in services if _seniority(other) < _seniority(service)]
         for other in sorted(older, key=_seniority):
             if not self._conflict(other, holders):
-                holders |= dict.fromkeys(_ports(other), key_of(other))
+                holders |= dict.fromkeys(_ports(other), meta.key(other))
         return self._conflict(service, holders)
 
     def _conflict(self, service: Object, holders: dict[tuple[str, int], str]) -> str:
@@ -46,7 +45,7 @@ class MachinePorts:
 
 
 def _seniority(service: Object) -> tuple[str, str]:
-    return service["metadata"].get("creationTimestamp") or "", key_of(service)
+    return service["metadata"].get("creationTimestamp") or "", meta.key(service)
 
 
 def _ports(service: Object) -> list[tuple[str, int]]:

@@ -4,6 +4,7 @@ Each gets a relay container, like a load balancer. The relay's key is ``namespac
 ``namespace/name/gateway``. Relays that no object needs are removed, also those that an earlier cluster left behind.
 """
 
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud.docker import DockerCloud, Ports, internal_ips
 from minik8s.cloud.provider import CloudError
@@ -11,7 +12,7 @@ from minik8s.cloud.services import ServiceController, service_of, wants_balancer
 from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import Client, Controller, Informer, InformerFactory
 from minik8s.kubeclient.definitions import wait_established
-from minik8s.kubeclient.informer import key_of, without_managed_fields
+from minik8s.kubeclient.informer import without_managed_fields
 
 _GATEWAY_API = "gateway.networking.k8s.io"
 _NODE_PORTS = "nodeports"
@@ -34,8 +35,8 @@ class PortPublisher:
         self._services = informers.informer("v1", "services")
         self._gateways = Informer(client.resource(f"{_GATEWAY_API}/v1", "gateways"), transform=without_managed_fields)
         queue = self._controller.queue
-        self._services.on_any(lambda service: queue.add(f"{key_of(service)}/{_NODE_PORTS}"))
-        self._gateways.on_any(lambda gateway: queue.add(f"{key_of(gateway)}/{_GATEWAY}"))
+        self._services.on_any(lambda service: queue.add(f"{meta.key(service)}/{_NODE_PORTS}"))
+        self._gateways.on_any(lambda gateway: queue.add(f"{meta.key(gateway)}/{_GATEWAY}"))
         informers.informer("v1", "nodes").on_any(self._enqueue_relays)
         informers.informer("discovery.k8s.io/v1", "endpointslices").on_any(self._slice_changed)
 

@@ -17,7 +17,6 @@ from minik8s.cloud import ownership
 from minik8s.cloud.machineports import MachinePorts
 from minik8s.cloud.provider import CloudError, Provider, Unservable
 from minik8s.kubeclient import ApiError, Client, Controller, EventRecorder, InformerFactory, TransportError
-from minik8s.kubeclient.informer import key_of
 
 log = logging.getLogger(__name__)
 
@@ -79,14 +78,14 @@ class ServiceController:
             with_address, key=_requests_other_address
         ):  # the requested address may be another Service's
             with contextlib.suppress(ApiError, TransportError):  # it is in the queue as well
-                await self.reconcile(key_of(service))
+                await self.reconcile(meta.key(service))
         await asyncio.gather(self.controller.run(), self.events.run())
 
     # --- event handlers
 
     def _added(self, service: Object) -> None:
         if wants_balancer(service) or meta.has_finalizer(service, FINALIZER):
-            self.controller.queue.add(key_of(service))
+            self.controller.queue.add(meta.key(service))
 
     def _updated(self, old: Object, new: Object) -> None:
         if wants_balancer(old) or wants_balancer(new):
@@ -98,17 +97,17 @@ class ServiceController:
                         new, "Normal", reason, f"{_format_value(old_value)} -> {_format_value(new_value)}"
                     )
         if wants_balancer(new) and _ingress_entries(old) and not _ingress_entries(new):
-            self._removals[key_of(new)] += 1
+            self._removals[meta.key(new)] += 1
         self._added(new)
         if self._machine_ports and wants_balancer(old) and old["spec"] != new["spec"]:  # its ports may be free now
             self._nodes_changed(new)
 
     def _deleted(self, service: Object) -> None:
-        self._removals.pop(key_of(service), None)
-        self._obstacles.pop(key_of(service), None)
+        self._removals.pop(meta.key(service), None)
+        self._obstacles.pop(meta.key(service), None)
         if self._machine_ports and wants_balancer(service):
             self._nodes_changed(service)
-        self.controller.queue.add(key_of(service))
+        self.controller.queue.add(meta.key(service))
 
     def _node_updated(self, old: Object, new: Object) -> None:
         if _is_eligible(old) != _is_eligible(new) or _addresses(old) != _addresses(new):
@@ -230,7 +229,7 @@ class ServiceController:
         if service["spec"].get("externalTrafficPolicy") != "Local":
             return nodes
         ready = set()
-        for endpoint_slice in self._slices.by_index("service", key_of(service)):
+        for endpoint_slice in self._slices.by_index("service", meta.key(service)):
             for endpoint in endpoint_slice.get("endpoints") or ():
                 if (endpoint.get("conditions") or {}).get("ready") is not False:
                     ready.add(endpoint.get("nodeName"))

@@ -23,6 +23,7 @@ from types import MappingProxyType
 from typing import Any, Literal, TypeVar
 
 from minik8s.util.formats.duration import parse_seconds
+from minik8s.util.strconv import parse_bool
 
 T = TypeVar("T")
 #: Converts a configuration document to flag names and values; raises ValueError. A ``Path`` starts at the file.
@@ -49,11 +50,9 @@ def parts(text: str) -> tuple[str, ...]:
 
 def boolean(text: str) -> bool:
     """Parse a boolean flag's value. Raises ValueError."""
-    if text.lower() in ("true", "t", "1"):
-        return True
-    if text.lower() in ("false", "f", "0"):
-        return False
-    raise ValueError(f"{text!r} is neither true nor false")
+    if (value := parse_bool(text)) is None:
+        raise ValueError(f"{text!r} is neither true nor false")
+    return value
 
 
 # -- declaring flags --

@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from types import FrameType
 from typing import NoReturn
 
-from minik8s.util.retrylog import describe
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -138,7 +138,7 @@ def _summary(error: BaseException) -> str:
         error = error.exceptions[0]
     frames = traceback.extract_tb(error.__traceback__)
     place = f" at {frames[-1].filename}:{frames[-1].lineno}" if frames else ""
-    return f"{type(error).__name__}{place}: {describe(error)}"
+    return f"{type(error).__name__}{place}: {error_text(error)}"
 
 
 def _exit(reason: str, frame: FrameType | None) -> NoReturn:

@@ -16,6 +16,7 @@ from minik8s.diagnosis.sockets import Sockets
 from minik8s.kubeclient import discovery
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util.errors import error_text
 
 if TYPE_CHECKING:
     from minik8s.kubeclient.discovery import ApiResource
@@ -314,7 +315,7 @@ class Reader:
                 return None
             why = "forbidden" if error.code == 403 else error.message
         except TransportError as error:
-            why = str(error) or type(error).__name__
+            why = error_text(error)
         finally:
             read.close()  # if this was cancelled while it waited for a slot, the read never started
         self.record_failure(what, why)

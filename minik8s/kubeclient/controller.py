@@ -9,7 +9,7 @@ from minik8s.kubeclient import failureevents
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.kubeclient.workqueue import WorkQueue
-from minik8s.util.retrylog import describe
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -68,7 +68,7 @@ class Controller:
                 log.log(level, "%s %s: %s", self.name, key, error)
                 self.queue.add_rate_limited(key)
             except (TransportError, TimeoutError) as error:
-                log.info("%s %s: %s", self.name, key, describe(error))
+                log.info("%s %s: %s", self.name, key, error_text(error))
                 self.queue.add_rate_limited(key)
             except Exception as error:
                 log.exception("%s %s: reconcile failed", self.name, key)

@@ -8,6 +8,7 @@ from typing import Any
 
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.net.x509.certificate import CertificateError
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 _ANONYMOUS = "system:anonymous"
@@ -61,7 +62,7 @@ class DelegatingAuthenticator:
         try:
             response = await client.resource("authentication.k8s.io/v1", "tokenreviews").create(review)
         except (ApiError, TransportError) as error:
-            log.error("unable to authenticate the request: %s", str(error) or type(error).__name__)
+            log.error("unable to authenticate the request: %s", error_text(error))
             return None
         reviewed = None
         status = response.get("status") or {}

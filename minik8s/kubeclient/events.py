@@ -14,6 +14,7 @@ from minik8s.apimachinery.meta import Object, ReadOnlyObject, now_rfc3339, omit_
 from minik8s.kubeclient.eventcorrelator import COMBINED, EventAggregator, EventSpamFilter
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.transport.wire import TransportError
+from minik8s.util.errors import error_text
 from minik8s.util.tokenbucket import TokenBucket
 from minik8s.util.world import current_world
 
@@ -152,7 +153,7 @@ class EventRecorder:
                 if not error.namespace_terminating:
                     log.info("event %s not recorded: %s", event["reason"], error)
             except TransportError as error:
-                log.info("event %s not recorded: %s", event["reason"], str(error) or type(error).__name__)
+                log.info("event %s not recorded: %s", event["reason"], error_text(error))
 
     async def _next(self) -> tuple[Object, tuple[str, ...]]:
         """Wait for an event. Meanwhile let the records of earlier ones expire."""

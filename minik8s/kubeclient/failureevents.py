@@ -21,7 +21,7 @@ from minik8s.kubeclient.events import reference
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.util import wait
-from minik8s.util.retrylog import describe
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -139,7 +139,7 @@ class FailureRecorder:
                 if event["type"] == "Warning":
                     await self._events.create(event)
         except (ApiError, TransportError) as error:
-            log.info("event %s not recorded: %s", event["reason"], describe(error))
+            log.info("event %s not recorded: %s", event["reason"], error_text(error))
 
 
 _recorder: ContextVar[FailureRecorder | None] = ContextVar("failure recorder", default=None)

@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Generic
 
-from minik8s.apimachinery import v1
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, ObjectT, ReadOnlyObject
 from minik8s.componentbase import handlererrors
 from minik8s.kubeclient import failureevents
@@ -50,19 +50,6 @@ _RETRY = Backoff(0.08, 4.0, jitter=0.5)
 _PAGE_SIZE = 500
 #: The objects that are handled before other tasks get a turn.
 _SLICE_SIZE = 200
-
-
-def key_of(obj: ReadOnlyObject) -> str:
-    """Return an object's cache key: ``namespace/name``, or ``name`` if it is cluster-scoped."""
-    meta = obj["metadata"]
-    namespace = meta.get("namespace")
-    return f"{namespace}/{meta['name']}" if namespace else meta["name"]
-
-
-def split_key(key: str) -> tuple[str, str]:
-    """Split a cache key into ``(namespace, name)``; the namespace is empty for cluster-scoped objects."""
-    namespace, _, name = key.rpartition("/")
-    return namespace, name
 
 
 class Reflector(abc.ABC, Generic[ObjectT]):
@@ -106,7 +93,7 @@ class Reflector(abc.ABC, Generic[ObjectT]):
         self._replace(objects)
 
     def _failed(self, obj: ReadOnlyObject, operation: str, error: Exception) -> None:
-        handlererrors.report(self.resource.plural, key_of(obj), operation, error)
+        handlererrors.report(self.resource.plural, meta.key(obj), operation, error)
 
     def _transformed(self, obj: ObjectT) -> ObjectT:
         if self._transform is None:
@@ -166,7 +153,7 @@ class Reflector(abc.ABC, Generic[ObjectT]):
                 item.setdefault("apiVersion", page["apiVersion"])
                 item.setdefault("kind", kind)
                 item = self._unchanged(item) or self._transformed(item)
-                objects[key_of(item)] = item
+                objects[meta.key(item)] = item
             continue_token = page["metadata"].get("continue", "")
             if not continue_token:
                 break
@@ -231,7 +218,7 @@ class Lister(Generic[ObjectT]):
         return set(self._indexes[name][1])
 
     def _failed(self, obj: ReadOnlyObject, operation: str, error: Exception) -> None:
-        handlererrors.report(obj.get("kind", ""), key_of(obj), operation, error)
+        handlererrors.report(obj.get("kind", ""), meta.key(obj), operation, error)
 
     def _values_in_index(self, function: IndexFunction[ObjectT], obj: ObjectT) -> dict[str, None]:
         try:
@@ -315,7 +302,7 @@ class Informer(Reflector[ObjectT], Lister[ObjectT]):
 
     def _failed(self, obj: ReadOnlyObject, operation: str, error: Exception) -> None:
         super()._failed(obj, operation, error)
-        key = key_of(obj)
+        key = meta.key(obj)
         self._failed_versions[key] = obj["metadata"]["resourceVersion"]
         failureevents.failed(self, key, obj, f"an informer's {operation}", error)
 
@@ -326,7 +313,7 @@ class Informer(Reflector[ObjectT], Lister[ObjectT]):
     def expect(self, created: ObjectT, missed: DeleteHandler[ObjectT]) -> None:
         """Call ``missed(created)`` if no handler will ever see a new object, because it was gone before a relist."""
         uid = created["metadata"]["uid"]
-        cached = self._objects.get(key_of(created))
+        cached = self._objects.get(meta.key(created))
         if cached is not None and cached["metadata"]["uid"] == uid:
             return
         if int(created["metadata"]["resourceVersion"]) <= int(self._listed_version or 0):
@@ -376,7 +363,7 @@ class Informer(Reflector[ObjectT], Lister[ObjectT]):
         self.on(handler, lambda old, new: handler(new), handler)
 
     def _unchanged(self, obj: ObjectT) -> ObjectT | None:
-        old = self._objects.get(key_of(obj))
+        old = self._objects.get(meta.key(obj))
         return old if old and old["metadata"]["resourceVersion"] == obj["metadata"]["resourceVersion"] else None
 
     def _differences(self, objects: dict[str, ObjectT]) -> Iterator[tuple[str, ObjectT]]:
@@ -396,7 +383,7 @@ class Informer(Reflector[ObjectT], Lister[ObjectT]):
                 await asyncio.sleep(0)
 
     def _apply(self, type_: str, obj: ObjectT) -> None:
-        key = key_of(obj)
+        key = meta.key(obj)
         old = self._objects.get(key)
         if type_ == "DELETED":
             if old is None:
@@ -458,7 +445,7 @@ class Informer(Reflector[ObjectT], Lister[ObjectT]):
         try:
             handler(obj)
         except Exception as error:
-            handlererrors.report(self.resource.plural, key_of(obj), "delete handler", error)
+            handlererrors.report(self.resource.plural, meta.key(obj), "delete handler", error)
             return False
         return True
 

@@ -28,7 +28,8 @@ from minik8s.componentbase.options import LeaderElection
 from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.util import wait
-from minik8s.util.retrylog import RetryLog, describe
+from minik8s.util.errors import error_text
+from minik8s.util.retrylog import RetryLog
 from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
@@ -255,4 +256,4 @@ class LeaderElector:
             async with asyncio.timeout(2):
                 await self._leases.update({**lease, "spec": spec})
         except (ApiError, TransportError, TimeoutError) as error:
-            log.info("lease %s not released: %s", self._name, describe(error))
+            log.info("lease %s not released: %s", self._name, error_text(error))

@@ -23,6 +23,7 @@ from minik8s.componentbase.tracing import tracehooks
 from minik8s.kubeclient.config.kubeconfig import Config
 from minik8s.kubeclient.transport.blocking import BlockingClient
 from minik8s.kubeclient.transport.wire import ConnectionBroken, Response, Transport, TransportError
+from minik8s.util.errors import error_text
 from minik8s.util.formats import jsontext
 
 JSON_PATCH = "application/json-patch+json"
@@ -155,7 +156,7 @@ class Client:
         """Poll ``/readyz`` until the API server is ready. A 4xx response, such as 401 or 403, counts as ready."""
         import logging  # short commands never wait
 
-        from minik8s.util.retrylog import RetryLog, describe
+        from minik8s.util.retrylog import RetryLog
 
         retries = RetryLog(logging.getLogger(__name__), self.config.server)
         while True:
@@ -166,7 +167,7 @@ class Client:
                 if isinstance(error, ApiError) and error.code < 500:
                     break
                 # A failing /readyz has a line for each check, and a health check's message is one line.
-                cause = " ".join(line for line in describe(error).splitlines() if not line.startswith("[+]"))
+                cause = " ".join(line for line in error_text(error).splitlines() if not line.startswith("[+]"))
                 self._not_ready = f"{cause} (waiting for {self.config.server})"
                 retries.failed("waiting for the API server", TransportError(cause), logging.DEBUG)
             await self.sleep(interval)

@@ -14,6 +14,7 @@ from weakref import WeakValueDictionary
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.tracing.spans import Document, Span
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -68,7 +69,7 @@ class _Uploader:
                 await self._client.request("POST", SPANS_PATH, body=body)
         except Exception as error:
             # Tracing was switched off, this identity may not upload, or the server is gone. The next event tries anew.
-            log.info("spans not uploaded: %s", str(error) or type(error).__name__)
+            log.info("spans not uploaded: %s", error_text(error))
             self.closed = True
             self._waiting = []
         finally:

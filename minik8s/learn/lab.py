@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
+from minik8s.api.pod import is_active
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.exec import PROTOCOLS, parse_outcome
@@ -171,7 +172,7 @@ class Lab(Cluster):
         self.require(wanted == count if count else wanted, f"{title} asks for {wanted} pod{'s' * (wanted != 1)}.")
         owners = {meta.uid(owner)}
         owners |= {meta.uid(part) for part in self.list("replicasets") if _is_owned(part, owners)}
-        pods = [pod for pod in self.list("pods") if _is_owned(pod, owners) and _is_active(pod)]
+        pods = [pod for pod in self.list("pods") if _is_owned(pod, owners) and is_active(pod)]
         ready = [pod for pod in pods if _is_ready(pod)]
         states = sorted({_state(pod) for pod in pods if not _is_ready(pod)})
         self.expect(not states, f"{title} has a pod that is {', and one that is '.join(states)}.")
@@ -284,12 +285,8 @@ def _is_owned(obj: Object, owners: set[str]) -> bool:
     return any(owner["uid"] in owners for owner in meta.owner_references(obj))
 
 
-def _is_active(pod: Object) -> bool:
-    return not meta.is_deleting(pod) and pod["status"]["phase"] not in ("Succeeded", "Failed")
-
-
 def _is_ready(pod: Object) -> bool:
-    return _is_active(pod) and meta.condition_is_true(pod, "Ready")
+    return is_active(pod) and meta.condition_is_true(pod, "Ready")
 
 
 def _state(pod: Object) -> str:

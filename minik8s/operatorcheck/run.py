@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
@@ -355,7 +356,7 @@ def _is_operator(ref: Ref, version: Version) -> bool:
 
 def _is_starting_or_stopping(pod: Version) -> bool:
     """Return whether a Pod's kubelet is about to change it."""
-    has_ended = (pod.obj.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+    has_ended = is_terminal(pod.obj)
     if has_ended or not (pod.obj.get("spec") or {}).get("nodeName"):
         return False
     return meta.is_deleting(pod.obj) or not meta.condition_is_true(pod.obj, "ContainersReady")

@@ -8,6 +8,7 @@ from minik8s.api import hollow
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.scenario import ScenarioError
 from minik8s.util.backoff import Backoff
+from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
 
 _T = TypeVar("_T")
@@ -31,7 +32,7 @@ async def retried(call: Callable[[], Awaitable[_T]], timeout: float, *, ignore: 
             if isinstance(error, ApiError) and error.code < 500 and error.code != 429:
                 raise
             if current_world().monotonic() > deadline:
-                raise ScenarioError(f"no success in {timeout:g}s: {str(error) or type(error).__name__}") from None
+                raise ScenarioError(f"no success in {timeout:g}s: {error_text(error)}") from None
         await asyncio.sleep(next(delays))
 
 

@@ -6,6 +6,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from minik8s.api import hollow
+from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Informer
@@ -157,7 +158,7 @@ def _record(pod: Object) -> Pod:
     containers = status.get("containerStatuses") or ()
     if metadata.get("deletionTimestamp"):
         state = "terminating"
-    elif status.get("phase") in ("Succeeded", "Failed"):
+    elif status.get("phase") in TERMINAL_PHASES:
         state = status["phase"].lower()
     else:
         state = "ready" if meta.condition_is_true(pod, "Ready") else "unready"

@@ -3,6 +3,7 @@
 import logging
 import math
 
+from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
 
 #: Seconds of failures after which they are a warning. Shorter outages are part of every start and upgrade.
@@ -11,11 +12,6 @@ GRACE = 5.0
 INTERVAL = 30.0
 #: Seconds without a failure after which the next one begins a new outage.
 _RECOVERED_AFTER = 60.0
-
-
-def describe(error: BaseException) -> str:
-    """Return an exception's message, or its type's name if it has none, as timeouts do."""
-    return str(error) or type(error).__name__
 
 
 class RetryLog:
@@ -41,7 +37,7 @@ class RetryLog:
         now = current_world().monotonic()
         is_new_outage = now - self._failed_at > _RECOVERED_AFTER
         self._failed_at = now
-        cause = describe(error)
+        cause = error_text(error)
         subject = f"{action} ({self._address})" if self._address else action
         # The stack level keeps each loop a call site of its own for logs.RateLimitFilter.
         if is_new_outage:

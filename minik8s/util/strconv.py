@@ -1,4 +1,4 @@
-"""Reads a decimal integer from an annotation as Go's ``strconv`` does."""
+"""Reads integers and booleans from text as Go's ``strconv`` does."""
 
 import re
 
@@ -6,6 +6,13 @@ MAX_INT32 = 2**31 - 1
 MAX_INT64 = 2**63 - 1
 
 _DECIMAL = re.compile(r"([+-]?)0*([0-9]{1,19})")
+_BOOLEANS = dict.fromkeys(("1", "t", "T", "true", "TRUE", "True"), True)
+_BOOLEANS |= dict.fromkeys(("0", "f", "F", "false", "FALSE", "False"), False)
+
+
+def parse_bool(text: str) -> bool | None:
+    """Return the value, or None unless ``text`` is one of the twelve spellings that ``ParseBool`` accepts."""
+    return _BOOLEANS.get(text)
 
 
 def parse_int64(text: str) -> int | None:

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from ipaddress import ip_network
 from typing import NamedTuple
 
+from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery.meta import Object
 from minik8s.proxy.policies.selection import Pod, Ports, allowed_ports
 
@@ -62,7 +63,7 @@ def starting_pod(obj: Object, node: str) -> Pod | None:
     meta = obj["metadata"]
     spec = obj["spec"]
     status = obj.get("status") or {}
-    awaits_ip = not (status.get("podIP") or status.get("podIPs")) and status.get("phase") not in ("Succeeded", "Failed")
+    awaits_ip = not (status.get("podIP") or status.get("podIPs")) and status.get("phase") not in TERMINAL_PHASES
     if spec.get("nodeName") != node or spec.get("hostNetwork") or not awaits_ip:
         return None
     return Pod(meta["namespace"], meta["name"], meta.get("labels") or {}, node, "")

@@ -6,10 +6,11 @@ import time
 from collections.abc import Mapping, Sequence
 
 from minik8s.api.policies import standins
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import address
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client
-from minik8s.kubeclient.informer import Informer, key_of
+from minik8s.kubeclient.informer import Informer
 from minik8s.proxy.iptables.commands import Iptables
 from minik8s.proxy.policies import backends, iptables
 from minik8s.proxy.policies.dns import ClusterDns, starting_pod
@@ -68,13 +69,13 @@ class Enforcer:
 
     def pod_changed(self, obj: Object) -> None:
         """Record a pod update, and trigger a sync only if it changes something that policies depend on."""
-        self._record(self._pods, key_of(obj), Pod.read(obj, self._family))
+        self._record(self._pods, meta.key(obj), Pod.read(obj, self._family))
         if self._dns is not None:
-            self._record(self._starting, key_of(obj), starting_pod(obj, self._node))
+            self._record(self._starting, meta.key(obj), starting_pod(obj, self._node))
 
     def pod_deleted(self, obj: Object) -> None:
-        self._record(self._pods, key_of(obj), None)
-        self._record(self._starting, key_of(obj), None)
+        self._record(self._pods, meta.key(obj), None)
+        self._record(self._starting, meta.key(obj), None)
 
     def _record(self, pods: dict[str, Pod], key: str, pod: Pod | None) -> None:
         if pods.get(key) == pod:
@@ -226,22 +227,22 @@ async def remove(tables: Iptables) -> None:
 
 def _strip_to_policy_fields(obj: Object) -> Object:
     """Strip a pod or namespace to the fields that policies use, about a tenth of its size."""
-    meta = obj["metadata"]
+    metadata = obj["metadata"]
     spec = obj.get("spec") or {}
     status = obj.get("status") or {}
     containers = {kind: [_pick(c, "ports", "restartPolicy") for c in spec.get(kind) or ()] for kind in _CONTAINERS}
     return {
-        "metadata": _pick(meta, "namespace", "name", "uid", "resourceVersion", "labels"),
+        "metadata": _pick(metadata, "namespace", "name", "uid", "resourceVersion", "labels"),
         "spec": {**_pick(spec, "nodeName", "hostNetwork"), **containers},
         "status": _pick(status, "podIPs" if len(status.get("podIPs") or ()) > 1 else "podIP", "phase"),
     }
 
 
 def _strip_to_class(obj: Object) -> Object:
-    meta = obj["metadata"]
-    annotations = _pick(meta.get("annotations") or {}, standins.CLASS_ANNOTATION)
+    metadata = obj["metadata"]
+    annotations = _pick(metadata.get("annotations") or {}, standins.CLASS_ANNOTATION)
     return {
-        "metadata": {**_pick(meta, "namespace", "name", "uid", "resourceVersion"), "annotations": annotations},
+        "metadata": {**_pick(metadata, "namespace", "name", "uid", "resourceVersion"), "annotations": annotations},
         "spec": _pick(obj.get("spec") or {}, "ingressClassName"),
     }
 

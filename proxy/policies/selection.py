@@ -10,6 +10,7 @@ from functools import cached_property
 from ipaddress import ip_address
 from typing import NamedTuple
 
+from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery.addresses import address
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import Selector, from_label_selector
@@ -52,7 +53,7 @@ class Pod(NamedTuple):
         status = obj.get("status") or {}
         texts = [status.get("podIP"), *(entry.get("ip") for entry in status.get("podIPs") or ())]
         ip = next(filter(None, (address(text, family) for text in texts)), None)
-        if ip is None or spec.get("hostNetwork") or status.get("phase") in ("Succeeded", "Failed"):
+        if ip is None or spec.get("hostNetwork") or status.get("phase") in TERMINAL_PHASES:
             return None
         sidecars = (c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always")
         named = {

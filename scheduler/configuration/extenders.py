@@ -28,6 +28,7 @@ from minik8s.scheduler.framework.event import ClusterEvent
 from minik8s.scheduler.framework.interface import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
 from minik8s.scheduler.framework.node import NodeInfo
 from minik8s.scheduler.framework.pod import PodInfo
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -242,7 +243,7 @@ class HTTPExtender:
         except TimeoutError:
             raise ExtenderError(f"{error_prefix}: no answer within {self.settings.httpTimeout:g} s") from None
         except (ApiError, TransportError, ValueError) as error:
-            raise ExtenderError(f"{error_prefix}: {str(error) or type(error).__name__}") from None
+            raise ExtenderError(f"{error_prefix}: {error_text(error)}") from None
 
 
 def _read_file(file: Path | None) -> bytes:

@@ -14,7 +14,6 @@ from collections.abc import AsyncIterator
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, Config, Controller, Informer
-from minik8s.kubeclient.informer import key_of
 
 _NODE_INFO = {
     "architecture": "amd64",
@@ -44,7 +43,7 @@ class Hollow:
         self._addresses = itertools.count(10)
         self.pods = Informer(client.resource("v1", "pods"))
         self.controller = Controller("hollow", self._sync, workers=16)
-        self.pods.on_any(lambda pod: self.controller.queue.add(key_of(pod)))
+        self.pods.on_any(lambda pod: self.controller.queue.add(meta.key(pod)))
         self._api = client.resource("v1", "pods")
 
     def exclude(self, node: str) -> None:

@@ -5,13 +5,13 @@ import contextlib
 
 import pytest_asyncio
 
+from minik8s.apimachinery import meta
 from minik8s.componentbase.process import first_failure
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.options import Options
 from minik8s.controllers.statefulset.controller import StatefulSetController
 from minik8s.diagnosis import diagnose, survey
 from minik8s.kubeclient import Client, Config, InformerFactory, failureevents
-from minik8s.kubeclient.informer import key_of
 from minik8s.util import wait
 from tests.waiting import eventually_async
 
@@ -34,7 +34,7 @@ class Fragile(BaseController):
         self.maps = self.watch("v1", "configmaps", namespace="default")
         self.maps.add_index("any", lambda obj: self.raise_in("index function", obj) or [])
         self.maps.on_any(lambda obj: self.raise_in("handler", obj))
-        self.maps.on_any(lambda obj: self.queue.add(key_of(obj)))
+        self.maps.on_any(lambda obj: self.queue.add(meta.key(obj)))
 
     def raise_in(self, place, obj):
         if (obj.get("data") or {}).get("place") == place and place not in self.mended:

@@ -2,10 +2,10 @@
 
 import copy
 
+from minik8s.apimachinery import meta
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.options import Options
 from minik8s.kubeclient import Client, Config, InformerFactory
-from minik8s.kubeclient.informer import key_of
 from tests.controllers.objects import pod
 
 
@@ -24,7 +24,7 @@ async def test_a_controller_gets_copies_of_cached_objects():
         received = []
         pods.on_any(received.append)
         original = pod("a")
-        key = key_of(original)
+        key = meta.key(original)
         shared._apply("ADDED", copy.deepcopy(original))
 
         received += [pods.get(key), *pods.list(), *pods.by_index("all", "all"), index.get(key)]

@@ -6,7 +6,8 @@ from typing import Any
 from starlette.requests import Request
 from starlette.responses import Response
 
-from minik8s.kubeclient.informer import Informer, key_of, split_key
+from minik8s.apimachinery import meta
+from minik8s.kubeclient.informer import Informer
 from tests.kubeclient.apiserver import answer, serving, status, stream
 from tests.waiting import eventually_async
 
@@ -118,7 +119,7 @@ async def test_indexes_are_updated_when_objects_change() -> None:
         informer.add_index("node", lambda o: [o["spec"]["node"]])
         await eventually_async(lambda: len(seen) == 2)
         assert informer.by_index("node", "n1") == []
-        assert [key_of(o) for o in informer.by_index("node", "n2")] == ["d/a"]
+        assert [meta.key(o) for o in informer.by_index("node", "n2")] == ["d/a"]
 
 
 async def test_a_late_handler_first_sees_what_is_cached() -> None:
@@ -131,5 +132,5 @@ async def test_a_late_handler_first_sees_what_is_cached() -> None:
 
 
 def test_split_key_returns_namespace_and_name() -> None:
-    assert split_key("d/a") == ("d", "a")
-    assert split_key("node-1") == ("", "node-1")
+    assert meta.split_key("d/a") == ("d", "a")
+    assert meta.split_key("node-1") == ("", "node-1")

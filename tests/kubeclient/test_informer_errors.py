@@ -5,8 +5,9 @@ import random
 
 import pytest
 
+from minik8s.apimachinery import meta
 from minik8s.componentbase import handlererrors
-from minik8s.kubeclient.informer import Informer, key_of
+from minik8s.kubeclient.informer import Informer
 from tests.kubeclient.apiserver import answer, serving, stream
 from tests.waiting import eventually_async
 
@@ -33,22 +34,22 @@ class Placements:
         self.pairs = set()
 
     def add(self, obj):
-        self.pairs.add((key_of(obj), obj["spec"]["nodeName"]))
+        self.pairs.add((meta.key(obj), obj["spec"]["nodeName"]))
 
     def update(self, old, new):
-        before = (key_of(old), old["spec"]["nodeName"])
-        after = (key_of(new), new["spec"]["nodeName"])
+        before = (meta.key(old), old["spec"]["nodeName"])
+        after = (meta.key(new), new["spec"]["nodeName"])
         self.pairs = self.pairs - {before} | {after}
 
     def delete(self, obj):
-        self.pairs.remove((key_of(obj), obj["spec"]["nodeName"]))
+        self.pairs.remove((meta.key(obj), obj["spec"]["nodeName"]))
 
 
 def test_an_error_is_logged_with_the_key_and_counted_and_the_other_handlers_run(handler_errors):
     informer = Informer(Pods())
     seen = []
     informer.on(Placements().add)
-    informer.on(lambda obj: seen.append(key_of(obj)))
+    informer.on(lambda obj: seen.append(meta.key(obj)))
     before = handlererrors.samples().get(("pods", "add handler"), 0)
     informer._replace({"d/bad": pod("bad", 1), "d/good": pod("good", 2, "n")})
     assert seen == ["d/bad", "d/good"]
@@ -70,16 +71,16 @@ async def test_indexes_and_derived_state_are_right_once_every_object_is_mended_o
         name = draw.choice("abc")
         obj = pod(name, version, draw.choice([None, "n1", "n2"]), uid=name + draw.choice("1112"))
         if draw.random() < 0.2:
-            informer._replace({key_of(other): other for other in informer.list() if key_of(other) != key_of(obj)})
+            informer._replace({meta.key(other): other for other in informer.list() if meta.key(other) != meta.key(obj)})
         else:
             informer._apply("MODIFIED", obj)
         if version >= joins_at:
-            indexed = {(key_of(o), node) for node in ("any", "n1", "n2") for o in informer.by_index("node", node)}
+            indexed = {(meta.key(o), node) for node in ("any", "n1", "n2") for o in informer.by_index("node", node)}
             good = [o for o in informer.list() if o["spec"]]
-            assert indexed == {(key_of(o), node) for o in good for node in nodes_of(o)}
-            bad_keys = {key_of(o) for o in informer.list() if not o["spec"]}
+            assert indexed == {(meta.key(o), node) for o in good for node in nodes_of(o)}
+            bad_keys = {meta.key(o) for o in informer.list() if not o["spec"]}
             pairs = {(key, node) for key, node in placements.pairs if key not in bad_keys}
-            assert pairs == {(key_of(o), o["spec"]["nodeName"]) for o in good}
+            assert pairs == {(meta.key(o), o["spec"]["nodeName"]) for o in good}
     assert handler_errors()
 
 

@@ -6,6 +6,7 @@ The API server does not parse the stream, so WebSocket (v4 and v5.channel.k8s.io
 from collections.abc import Mapping
 from urllib.parse import quote, urlencode
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
@@ -52,7 +53,7 @@ async def _container_stream(
     pod = await find_pod(request, endpoint)
     options = PodStreamOptions.from_request(request)
     container = choose_container(pod, options.container or "")
-    if pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
+    if is_terminal(pod):
         phase = pod["status"]["phase"]
         raise errors.bad_request(f"cannot {action} into a container in a completed pod; current phase is {phase}")
     # The kubelet uses different parameter names.

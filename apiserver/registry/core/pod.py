@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.api.poddefaults import default_pod, default_pod_level_resources, keep_stored_pod_defaults
 from minik8s.api.podresources import qos_class
 from minik8s.api.validation import objectmeta
@@ -187,7 +188,7 @@ class PodStrategy(Strategy):
         spec = obj.get("spec") or {}
         status = obj.get("status") or {}
         period = requested if requested is not None else spec.get("terminationGracePeriodSeconds", 30)
-        if not spec.get("nodeName") or status.get("phase") in ("Failed", "Succeeded"):
+        if not spec.get("nodeName") or status.get("phase") in TERMINAL_PHASES:
             return 0
         return 1 if period < 0 else period
 
@@ -280,7 +281,7 @@ def _summary(pod: Object, now: float) -> tuple[int, int, str, str]:
     if pod["metadata"].get("deletionTimestamp"):
         if status.get("reason") == "NodeLost":
             reason = "Unknown"
-        elif status.get("phase") not in ("Failed", "Succeeded"):
+        elif status.get("phase") not in TERMINAL_PHASES:
             reason = "Terminating"
     return ready, total, reason, _restarts_cell(reached, now)
 

@@ -17,6 +17,7 @@ from minik8s.kubelet.cm.dra.checkpoint import ClaimInfo, Device
 from minik8s.kubelet.cm.dra.drivers import DeviceDrivers
 from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.plugins.handler import PluginError
+from minik8s.util.errors import error_text
 
 if TYPE_CHECKING:  # import grpc only on nodes that have a driver
     from minik8s.kubelet.cm.dra.client import DeviceDriver
@@ -112,7 +113,7 @@ class PreparedClaims:
         try:
             claim = await self._api.get(name, meta.namespace(pod))
         except (ApiError, TransportError) as error:
-            raise DeviceFailure(f"fetch ResourceClaim {name}: {str(error) or type(error).__name__}") from None
+            raise DeviceFailure(f"fetch ResourceClaim {name}: {error_text(error)}") from None
         if from_template and (problem := resourceclaims.not_for_pod(pod, claim)):
             raise DeviceFailure(problem)
         if not resourceclaims.is_reserved_for(pod, claim):

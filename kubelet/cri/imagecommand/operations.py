@@ -30,6 +30,7 @@ from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
 from minik8s.kubelet.images import folder, hostimage, progress, pullrecords, replaced
 from minik8s.kubelet.images.host import PROGRAMS
+from minik8s.util.formats.sizes import megabytes
 from minik8s.util.host import diskspace, statefile
 
 _LATEST = (
@@ -477,7 +478,7 @@ async def _rm(images: ImageBackend, request: requests.Remove, result: Result) ->
 async def _ls(images: ImageBackend, request: requests.List, result: Result) -> None:
     rows = [("IMAGE", "ID", "SIZE")]
     for image in sorted(await images.service.list_images(), key=lambda image: image.repo_tags):
-        size = f"{image.size / 1e6:.1f} MB"
+        size = megabytes(image.size)
         names = [tag for tag in image.repo_tags if not tag.startswith(hostimage.MARKER)] or image.repo_digests
         rows += [(name, image.id.removeprefix("sha256:")[:12], size) for name in names or ["<none>"]]
     width = max(len(row[0]) for row in rows)

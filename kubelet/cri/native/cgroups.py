@@ -18,7 +18,6 @@ from minik8s.kubelet.cri.shim.processes import kill_listed
 from minik8s.kubelet.criapi import LinuxResources, PodSandboxConfig, RuntimeServiceError
 from minik8s.util.linux.cgroups import CONTROLLERS, delegated, mounted, writable
 from minik8s.util.linux.cgroups import Hierarchies as Hierarchies
-from minik8s.util.linux.cgroups import parse_mountinfo as parse_mountinfo
 
 logger = logging.getLogger(__name__)
 

@@ -13,6 +13,7 @@ from minik8s.kubelet.plugins.handler import PluginError, PluginInfo
 from minik8s.kubelet.volumes.csi import csinode
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.payload import VolumeError
+from minik8s.util.errors import error_text
 
 if TYPE_CHECKING:  # import grpc only on nodes that have a driver
     from minik8s.kubelet.volumes.csi.client import Driver
@@ -88,7 +89,7 @@ class RegistrationHandler:
                 delay = min(delay, period - waited)
             except (PluginError, ApiError, TransportError, OSError) as error:
                 if not (isinstance(error, ApiError) and error.not_found):
-                    log.warning("volume limit of CSI driver %s: %s", name, str(error) or type(error).__name__)
+                    log.warning("volume limit of CSI driver %s: %s", name, error_text(error))
 
     async def _stop_updater(self, name: str) -> None:
         if updater := self._updaters.pop(name, None):
@@ -151,4 +152,4 @@ class RegistrationHandler:
             if patch := csinode.node_removal_patch(self._node(), name):
                 await self._nodes.patch(self._node()["metadata"]["name"], {"metadata": patch})
         except (ApiError, TransportError) as error:
-            log.warning("CSINode: %s", str(error) or type(error).__name__)
+            log.warning("CSINode: %s", error_text(error))

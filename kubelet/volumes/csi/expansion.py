@@ -9,6 +9,7 @@ from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.volumes.csi.volumes import CsiVolumes
 from minik8s.kubelet.volumes.payload import VolumeError
+from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
@@ -60,7 +61,7 @@ class VolumeExpander:
             if volumes.needs_expansion(claim):
                 await self._grow(pod, claim)
         except (ApiError, TransportError) as error:
-            log.info("claim %s: %s", name, str(error) or type(error).__name__)
+            log.info("claim %s: %s", name, error_text(error))
 
     async def _grow(self, pod: v1.Pod, claim: Object) -> None:
         """Expand the file system once the resizer has grown the volume, and update the claim's status."""

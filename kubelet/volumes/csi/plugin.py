@@ -16,6 +16,7 @@ from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes.csi import csinode
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.tokens import TokenManager
+from minik8s.util.errors import error_text
 
 if TYPE_CHECKING:
     from minik8s.kubelet.volumes.csi.drivers import RegistrationHandler
@@ -87,7 +88,7 @@ class CSIPlugin:
             await self._client.resource("storage.k8s.io/v1", "csinodes").create(csinode.empty(self._node()))
         except (ApiError, TransportError) as error:  # the first driver's registration retries it
             if not (isinstance(error, ApiError) and error.already_exists):
-                log.warning("CSINode: %s", str(error) or type(error).__name__)
+                log.warning("CSINode: %s", error_text(error))
 
     def node_changed(self) -> None:
         if not self._idle:

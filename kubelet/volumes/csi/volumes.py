@@ -29,6 +29,7 @@ from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.payload import VolumeError
 from minik8s.kubelet.volumes.tokens import TokenManager
 from minik8s.kubelet.volumes.volumestate import held_by_sandbox
+from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
 
 if TYPE_CHECKING:
@@ -225,7 +226,7 @@ class CsiVolumes:
         except (ApiError, TransportError) as error:
             if isinstance(error, ApiError) and error.not_found:
                 return None
-            raise VolumeError(f"error getting CSIDriver {driver}: {str(error) or type(error).__name__}") from None
+            raise VolumeError(f"error getting CSIDriver {driver}: {error_text(error)}") from None
 
     async def _secret(self, reference: tuple[str, str] | None) -> dict[str, str]:
         """Return the decoded data of the Secret ``(namespace, name)``, or nothing for None. Raises VolumeError."""
@@ -237,7 +238,7 @@ class CsiVolumes:
             return {key: b64decode(value).decode() for key, value in (secret.get("data") or {}).items()}
         except (ApiError, TransportError, ValueError) as error:
             text = f"failed to find the secret {name} in the namespace {namespace}"
-            raise VolumeError(f"{text} with error: {str(error) or type(error).__name__}") from None
+            raise VolumeError(f"{text} with error: {error_text(error)}") from None
 
     async def _tokens_for(self, pod: v1.Pod, csi_driver: Object | None) -> dict[str, Object]:
         """Return the service account tokens that the CSIDriver requests, by audience."""
@@ -246,7 +247,7 @@ class CsiVolumes:
             try:
                 await self._tokens.ensure(pod, source)
             except (ApiError, TransportError) as error:
-                raise VolumeError(f"failed to fetch token: {str(error) or type(error).__name__}") from None
+                raise VolumeError(f"failed to fetch token: {error_text(error)}") from None
             expires = meta.format_time(self._tokens.expires(pod, source))
             token = {"token": self._tokens.get(pod, source), "expirationTimestamp": expires}
             tokens[source.get("audience") or ""] = token

@@ -31,6 +31,7 @@ from minik8s.kubeclient.federation import (
     may_run_pods,
     member_config,
 )
+from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
@@ -142,7 +143,7 @@ class ClusterController:
                 try:
                     await self._check(cluster, connection, streak, began)
                 except (ApiError, TransportError, ConfigError, TimeoutError) as error:
-                    log.info("cluster %s: %s", name, str(error) or type(error).__name__)
+                    log.info("cluster %s: %s", name, error_text(error))
                 except Exception:
                     log.exception("cluster %s: check failed", name)
                 next_check = began + self._options.cluster_status_update_frequency

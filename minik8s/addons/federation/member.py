@@ -18,6 +18,7 @@ from minik8s.kubeclient import ApiError, Client, Config, Controller, Informer, R
 from minik8s.kubeclient.discovery import ApiResource
 from minik8s.kubeclient.federation import ADOPTED, GROUP, HUB_LABEL, TEMPLATE_UID
 from minik8s.kubeclient.informer import without_managed_fields
+from minik8s.util.errors import error_text
 from minik8s.util.formats import jsonvalue
 from minik8s.util.world import current_world
 
@@ -348,7 +349,7 @@ def _validation(work: Work) -> dict[str, str]:
 
 
 def _describe_error(error: Exception, work: Work) -> str:
-    message = str(error) or type(error).__name__
+    message = error_text(error)
     if work.patched_by and isinstance(error, ApiError) and "unknown field" in message:
         return f"{message} (check the paths in OverridePolicy {', '.join(work.patched_by)})"
     return message

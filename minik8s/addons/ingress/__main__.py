@@ -3,7 +3,7 @@
 import sys
 
 from minik8s.addons.ingress import options
-from minik8s.componentbase import lazyimport, logs, process
+from minik8s.componentbase import logs, process
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -21,5 +21,4 @@ def main(argv: list[str] | None = None) -> int:
 
 
 if __name__ == "__main__":
-    lazyimport.install()
     sys.exit(main())

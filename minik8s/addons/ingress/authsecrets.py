@@ -5,8 +5,9 @@ from collections.abc import Callable, Collection
 
 from minik8s.addons.ingress.annotations.htpasswd import Passwords
 from minik8s.addons.ingress.annotations.settings import BasicAuth
+from minik8s.apimachinery import meta
 from minik8s.kubeclient import Client, Informer
-from minik8s.kubeclient.informer import split_key, without_managed_fields
+from minik8s.kubeclient.informer import without_managed_fields
 
 
 class AuthSecrets:
@@ -28,7 +29,7 @@ class AuthSecrets:
             self._parsed.pop(key, None)
         for key in keys:
             if key not in self._informers:
-                namespace, name = split_key(key)
+                namespace, name = meta.split_key(key)
                 informer = Informer(
                     self._secrets,
                     namespace=namespace,

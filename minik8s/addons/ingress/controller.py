@@ -16,7 +16,7 @@ from minik8s.addons.ingress.heads import Head
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Controller, EventRecorder, InformerFactory
-from minik8s.kubeclient.informer import key_of, split_key, without_managed_fields
+from minik8s.kubeclient.informer import without_managed_fields
 
 _API = "networking.k8s.io/v1"
 _CLASS_ANNOTATION = "kubernetes.io/ingress.class"
@@ -89,9 +89,9 @@ class IngressController:
         self.ready = asyncio.Event()
         for informer in (self.ingresses, self.classes, self.secrets):
             informer.on_any(lambda _: self._rebuild_soon())
-        self.ingresses.on(delete=lambda ingress: self._forget(key_of(ingress)))
+        self.ingresses.on(delete=lambda ingress: self._forget(meta.key(ingress)))
         self.services.on(self._on_service, self._on_service, self._on_service)
-        self.services.on_any(lambda obj: self._service_changed(key_of(obj)))
+        self.services.on_any(lambda obj: self._service_changed(meta.key(obj)))
         self.slices.on_any(lambda obj: self._service_changed(_service_of(obj)))
 
     def find(self, method: bytes, host: bytes, url: bytes, head: Head) -> Backend | RouteAction | None:
@@ -129,7 +129,7 @@ class IngressController:
         aliases = {f"{target.namespace}/{target.service}" for target in self.backends.by_source.get(key, ())}
         for service in sorted({key, *aliases}):
             for ingress in self.ingresses.by_index("service", service):
-                self.loop.queue.add(key_of(ingress))
+                self.loop.queue.add(meta.key(ingress))
 
     def _on_service(self, *versions: Object) -> None:
         if any(_traefik_annotations(service) for service in versions):
@@ -154,7 +154,7 @@ class IngressController:
             return
 
         ours = [ingress for ingress in self.ingresses.list() if self.is_ours(ingress)]
-        self._served = {key_of(ingress): self._read(ingress) for ingress in ours}
+        self._served = {meta.key(ingress): self._read(ingress) for ingress in ours}
         all_served = list(self._served.values())
         self._auth_secrets.keep({served.settings.auth.secret for served in all_served if served.settings.auth})
         for served in all_served:
@@ -172,7 +172,7 @@ class IngressController:
         self._certificates.update(certificates.wanted(ours), {key: self.secrets.get(key) for key in secret_keys})
 
         for ingress in self.ingresses.list():
-            self.loop.queue.add(key_of(ingress))
+            self.loop.queue.add(meta.key(ingress))
 
     # --- one Ingress --------------------------------------------------------------------------------------------
 
@@ -190,7 +190,9 @@ class IngressController:
         if stand_in == "traefik":
             for key in sorted(_services(ingress)):
                 annotations = _traefik_annotations(self.services.get(key))
-                parsed.add_unsupported(annotations, sorted(annotations), stand_in, f" on Service {split_key(key)[1]}")
+                parsed.add_unsupported(
+                    annotations, sorted(annotations), stand_in, f" on Service {meta.split_key(key)[1]}"
+                )
         return Served(ingress, parsed, stand_in)
 
     def _add_passwords(self, served: Served) -> None:
@@ -202,7 +204,7 @@ class IngressController:
         passwords = self._auth_secrets.passwords(auth)
         served.passwords = passwords
         problem = "there is no such Secret" if passwords is None else passwords.problem
-        message = f"{NGINX}auth-secret: Secret {split_key(auth.secret)[1]}: {problem}"
+        message = f"{NGINX}auth-secret: Secret {meta.split_key(auth.secret)[1]}: {problem}"
         if not passwords:
             served.settings.refusals.append(message)
         elif problem:
@@ -227,7 +229,7 @@ class IngressController:
         else:
             wanted = [entry for entry in published if entry != self._status_entry]
         if published != wanted:
-            namespace, name = split_key(key)
+            namespace, name = meta.split_key(key)
             patch = {"status": {"loadBalancer": {"ingress": wanted or None}}}
             await self._api.patch(name, patch, namespace, subresource="status")
 
@@ -279,7 +281,7 @@ class IngressController:
                 hint = f"; there is {', '.join(sorted(map(meta.name, ours)))}" if ours else ""
                 yield "IngressClassNotFound", f"not served: there is no IngressClass {name}{hint}"
             return
-        if (served := self._served.get(key_of(ingress))) is not None:
+        if (served := self._served.get(meta.key(ingress))) is not None:
             yield from _annotation_problems(served.settings)
         for backend in routes.backends(ingress):
             error = self.backends.get(routes.target(ingress, backend)).error
@@ -290,7 +292,7 @@ class IngressController:
             if error:
                 yield "CertificateNotServed", f"Secret {secret}: {error}"
         for conflict in self._conflicts:
-            if conflict.ingress == key_of(ingress):
+            if conflict.ingress == meta.key(ingress):
                 # Do not reveal object names from another namespace.
                 holder = conflict.holder if conflict.holder.startswith(f"{namespace}/") else "one of another namespace"
                 yield "PathTaken", f"{conflict.what} belongs to an older Ingress, {holder}"

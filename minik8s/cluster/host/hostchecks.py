@@ -40,7 +40,7 @@ from minik8s.cluster.state.variants import Bridged, Rootless
 from minik8s.net import resolvconf
 from minik8s.util import optional
 from minik8s.util.host import diskspace, system
-from minik8s.util.linux import inotify, nfttrial, xtables
+from minik8s.util.linux import inotify, mounts, nfttrial, xtables
 from minik8s.util.linux.privileges import has_root, other_users, outer_user
 
 _USER_NAMESPACES = "user namespaces"
@@ -276,7 +276,7 @@ def _open_files(host: Host) -> Finding | None:
 
 
 def _device_mounts(host: Host) -> Finding | None:
-    paths = devices.stray_mounts(Path("/proc/self/mountinfo").read_text(errors="surrogateescape"))
+    paths = devices.stray_mounts(mounts.read())
     if not paths:
         return None
     condition = f"a mount covers {' and '.join(dict.fromkeys(paths))}"

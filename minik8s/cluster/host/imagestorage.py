@@ -13,6 +13,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import Home
 from minik8s.images import imagecache
 from minik8s.util.host import diskspace, programs, trees
+from minik8s.util.linux import mounts
 
 _TRIAL = "minik8s.kubelet.cri.native.trial"
 #: File systems that are known to do all that images need, so that ``up`` need not spend time on a trial.
@@ -65,10 +66,7 @@ def _filesystem_type(directory: Path) -> str:
         mount_id = Path(f"/proc/self/fdinfo/{descriptor}").read_bytes().partition(b"mnt_id:")[2].split()[0]
     finally:
         os.close(descriptor)
-    for line in Path("/proc/self/mountinfo").read_bytes().splitlines():
-        if line.startswith(mount_id + b" "):
-            return os.fsdecode(line.partition(b" - ")[2].split()[0])
-    return ""
+    return next((mount.filesystem for mount in mounts.read() if mount.id == mount_id.decode()), "")
 
 
 def _can_share_layers(directory: Path) -> bool:

@@ -36,6 +36,7 @@ from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.util import wait
 from minik8s.util.backoff import Backoff
+from minik8s.util.errors import error_text
 
 log = logging.getLogger("keeper")
 
@@ -187,7 +188,7 @@ async def _renew(home: Home) -> None:
             await renew_certificates(home, datetime.datetime.now(datetime.UTC))
             is_current = await joinedhost.adopt_renewed_authority(Spec.load(home), home)
         except (ClusterError, ApiError, TransportError) as error:
-            log.error("certificates are not renewed: %s", str(error) or type(error).__name__)
+            log.error("certificates are not renewed: %s", error_text(error))
             is_current = False
         if is_current:
             delays = _RENEW_RETRY.delays()

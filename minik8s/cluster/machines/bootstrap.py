@@ -33,6 +33,7 @@ from minik8s.cluster.state.spec import SERVICE_CIDR, SLOTS, JoinedSettings, Spec
 from minik8s.cluster.state.variants import MachineNetwork
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
 from minik8s.util import wait
+from minik8s.util.errors import error_text
 
 _TIMEOUT = 30.0
 
@@ -108,7 +109,7 @@ async def _joining(home: Home, spec: Spec, token: str) -> AsyncIterator[Client]:
         async with Client(config, user_agent="mk8s-join") as client:
             yield client
     except (ApiError, TransportError) as error:
-        raise ClusterError(f"{server} did not accept this machine: {str(error) or type(error).__name__}") from None
+        raise ClusterError(f"{server} did not accept this machine: {error_text(error)}") from None
     joinedhost.write_kubeconfigs(spec, home)
     spec.save(home)
 

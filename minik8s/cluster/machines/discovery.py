@@ -21,6 +21,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from minik8s.api import bootstraptokens as tokens
 from minik8s.cluster import ClusterError
+from minik8s.util.errors import error_text
 
 _PATH = f"/api/v1/namespaces/{tokens.INFO_NAMESPACE}/configmaps/{tokens.INFO}"
 #: Limits on the untrusted response: bytes and seconds.
@@ -97,7 +98,7 @@ def _fetch_cluster_info(server: str, tls: ssl.SSLContext | None = None, token: s
                 if len(body) >= _MAX_BYTES:
                     break
     except (httpx.HTTPError, httpx.InvalidURL) as error:
-        raise ClusterError(f"no cluster answers at {server}: {str(error) or type(error).__name__}") from None
+        raise ClusterError(f"no cluster answers at {server}: {error_text(error)}") from None
     try:
         data = orjson.loads(body)["data"] if response.status_code == 200 else None
     except (ValueError, KeyError, TypeError):

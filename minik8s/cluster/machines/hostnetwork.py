@@ -31,6 +31,7 @@ from minik8s.kubeclient import ApiError, Client, Informer, InformerFactory, Tran
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubeclient.leaderelection import LeaderElector, LostLeadership
 from minik8s.util import wait
+from minik8s.util.errors import error_text
 from minik8s.util.host import statefile
 from minik8s.util.linux import netns, rulewatch
 
@@ -93,7 +94,7 @@ class HostNetwork:
             try:
                 await self._sync(Spec.load(self._home))
             except (ClusterError, ApiError, TransportError, OSError) as error:
-                self._report([str(error) or type(error).__name__])
+                self._report([error_text(error)])
             await wait.for_event(self._changed, _POLL_PERIOD)
 
     def _report(self, problems: list[str]) -> None:

@@ -14,6 +14,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.util import wait
+from minik8s.util.errors import error_text
 
 _TIMEOUT = 60.0
 #: A store refuses a new member until the others have been connected for some seconds.
@@ -56,7 +57,7 @@ async def _change(home: Home, store_url: str, verb: str, **request: Any) -> dict
             return await _member_call(store, verb, **request)
     except (ApiError, TransportError) as error:
         raise ClusterError(
-            f"cannot {verb} a store member through {store_url} ({str(error) or type(error).__name__}): a majority of "
+            f"cannot {verb} a store member through {store_url} ({error_text(error)}): a majority of "
             f"the members must be up, before and afterwards; see mk8s status --name {home.name}"
         ) from None
 

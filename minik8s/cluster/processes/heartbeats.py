@@ -1,8 +1,9 @@
 """Tells a Lease that a running component has renewed from a stored one."""
 
 import time
-from datetime import datetime
 from typing import Any
+
+from minik8s.apimachinery import meta
 
 
 class Heartbeats:
@@ -15,6 +16,6 @@ class Heartbeats:
     def is_new(self, lease: dict[str, Any]) -> bool:
         """A date in the future proves nothing, and a change proves a renewal however the clock has stepped."""
         stamp = lease.get("spec", {}).get("renewTime")
-        renewed = datetime.fromisoformat(stamp).timestamp() if stamp else 0.0
+        renewed = meta.parse_time(stamp) if stamp else 0.0
         has_changed = self._first_seen.setdefault(lease["metadata"]["name"], renewed) != renewed
         return has_changed or self._began <= renewed <= time.time()

@@ -30,6 +30,7 @@ from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.net.httprequest import encode_head
 from minik8s.net.tls.tlsfiles import TlsFiles
 from minik8s.util.backoff import Backoff
+from minik8s.util.errors import error_text
 
 #: Seconds before the first watches, to keep out of start-up's way, and before reopening a watch that ended or failed.
 _INITIAL_DELAY = 2.0
@@ -287,6 +288,6 @@ class OnDemandStarter:
             self._supervisor.start_failures.pop(name, None)
         except Exception as error:  # a failure here must not take down the cluster
             self._requested.discard(name)
-            self._supervisor.start_failures[name] = str(error) or type(error).__name__
+            self._supervisor.start_failures[name] = error_text(error)
             self._log(f"{name} cannot be started: {error}")
             self._supervisor.chores[self._open_watches] = time.monotonic() + _FAILED_START_DELAY

@@ -31,7 +31,7 @@ from minik8s.cluster.processes.loadedcode import LoadedCode
 from minik8s.cluster.processes.terminal import Terminal
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase import clock, debugging, lazyimport
+from minik8s.componentbase import clock, debugging
 from minik8s.util.host import programs, system
 from minik8s.util.linux import netns
 
@@ -104,7 +104,6 @@ LOADED = LoadedCode()
 def preload(module: str) -> None:
     """Import a shared module with the garbage collector off, since it would only scan objects that it cannot free."""
     gc.disable()
-    lazyimport.install()
     importlib.import_module(module)
 
 
@@ -317,7 +316,6 @@ def _main(arguments: str) -> int:
     fields, log, gate, predecessor = orjson.loads(arguments)
     process = Process(**fields | {"flags": tuple(fields["flags"])})
     set_title(process.module, process.name)
-    lazyimport.install()
     return _run_component(process, Path(log), gate, predecessor)
 
 

@@ -15,6 +15,7 @@ from typing import Any, Protocol
 
 import minik8s
 from minik8s.componentbase.tracing import tracehooks
+from minik8s.util.errors import error_text
 
 #: A finished span as JSON: see ``Span.document``.
 Document = dict[str, Any]
@@ -160,7 +161,7 @@ class Span:
             if self._on_error is not None and getattr(error, "code", None) == _CONFLICT:
                 self.attributes["retried"] = str(error)  # queued work that loses a race is routinely done again
             else:
-                self.error = str(error) or type(error).__name__
+                self.error = error_text(error)
             if self._on_error is not None:
                 self._on_error()
         # Not a token: an abandoned generator is closed in another context than the one that entered the span.

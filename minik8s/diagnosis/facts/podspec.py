@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from minik8s.api import endedby, volumes
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis.model import Ref
@@ -82,7 +83,7 @@ def last_exit(status: Object) -> Object:
 
 def is_active(pod: Object) -> bool:
     """Return whether a pod has not finished."""
-    return (pod.get("status") or {}).get("phase") not in ("Succeeded", "Failed")
+    return not is_terminal(pod)
 
 
 def changed_at(obj: Object, part: str = "") -> str:

@@ -22,6 +22,7 @@ from minik8s.net.http2.connection import Stream
 from minik8s.net.http2.frames import ErrorCode, StreamFailed
 from minik8s.net.http2.headers import encode
 from minik8s.net.http2.server import AcceptedConnection
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -272,4 +273,4 @@ class ServerStream(Stream):
             self.end(Code[error.code], error.text)  # type: ignore[attr-defined]
         else:
             log.error("the call %s failed", self.head.path, exc_info=error)
-            self.end(Code.UNKNOWN, str(error) or type(error).__name__)
+            self.end(Code.UNKNOWN, error_text(error))

@@ -19,6 +19,7 @@ from minik8s.net.http2.connection import Connection, Stream
 from minik8s.net.http2.frames import ConnectionFailed, ErrorCode, StreamFailed
 from minik8s.net.http2.headers import MAX_LIST_SIZE, Headers, encode
 from minik8s.util.backoff import Backoff
+from minik8s.util.errors import error_text
 
 # Range responses can be arbitrarily large.
 _MAX_MESSAGE = (1 << 31) - 1
@@ -532,7 +533,7 @@ class Channel:
         except (OSError, TimeoutError, ValueError, RpcError) as error:
             if connection is not None:
                 connection.close()
-            reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
+            reason = getattr(error, "strerror", None) or error_text(error)
             self._last_error = f"failed to connect to all addresses; last error: {self.address}: {reason}"
             self._retry_at = loop.time() + next(self._pauses)
             raise RpcError(Code.UNAVAILABLE, self._last_error, unsent=True) from None

@@ -7,6 +7,7 @@ finalizer or a pod on a node that stays down.
 from collections import defaultdict
 from collections.abc import Iterator
 
+from minik8s.api.pod import TERMINAL_PHASES, is_active
 from minik8s.apimachinery import meta, resources
 from minik8s.apimachinery.meta import Object
 from minik8s.simulation.errors import Guarantee, Violation
@@ -34,10 +35,6 @@ def first_problem(history: History) -> Violation | None:
         if (problem := next(problems, None)) is not None:
             return Violation(guarantee, problem)
     return None
-
-
-def _is_active(pod: Object) -> bool:
-    return phase(pod) not in ("Succeeded", "Failed") and not meta.is_deleting(pod)
 
 
 def _status(obj: Object, field: str) -> int:
@@ -113,7 +110,7 @@ class _State:
 
     def _replica_sets(self) -> Iterator[str]:
         for owner in (*self._live("ReplicaSet"), *self._live("ReplicationController")):
-            active = list(filter(_is_active, self._pods_of(owner)))
+            active = list(filter(is_active, self._pods_of(owner)))
             wanted = owner["spec"]["replicas"]
             if len(active) > wanted or (len(active) < wanted and meta.uid(owner) not in self._refused):
                 yield f"{describe(owner)} has {len(active)} active pods, not {wanted}"
@@ -161,11 +158,11 @@ class _State:
             if is_paused or "managedBy" in spec or meta.uid(job) in self._refused:
                 continue
             finished = meta.condition_is_true(job, "Complete") or meta.condition_is_true(job, "Failed")
-            if not finished and all(phase(pod) in ("Succeeded", "Failed") for pod in self._pods_of(job)):
+            if not finished and all(phase(pod) in TERMINAL_PHASES for pod in self._pods_of(job)):
                 yield f"{describe(job)} has neither finished nor a pod that runs"
 
     def _pods(self) -> Iterator[str]:
-        for pod in filter(_is_active, self._live("Pod")):
+        for pod in filter(is_active, self._live("Pod")):
             spec = pod["spec"]
             containers = pod["status"].get("containerStatuses")
             if "nodeName" not in spec:

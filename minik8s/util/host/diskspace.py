@@ -4,6 +4,8 @@ import os
 from pathlib import Path
 from typing import NamedTuple
 
+from minik8s.util.formats.sizes import megabytes
+
 #: With fewer free bytes than this, a disk counts as full.
 _FULL_BELOW = 1 << 20
 _MEGABYTE = 10**6
@@ -24,7 +26,7 @@ class Disk(NamedTuple):
         return not self.has_inodes or (self.size > 0 and self.free < _FULL_BELOW)
 
     def __str__(self) -> str:
-        space = f"{self.free / _MEGABYTE:.0f} MB of {self.size / _MEGABYTE:.0f} MB free"
+        space = f"{megabytes(self.free, 0)} of {megabytes(self.size, 0)} free"
         return f"disk {self.mount_point}: {space if self.has_inodes else 'no free inodes'}"
 
 
@@ -58,7 +60,7 @@ def shortage(folder: Path, size: int) -> str:
     disk = containing(folder)
     if disk is None or not disk.size or disk.free >= size + _RESERVE:
         return ""
-    return f"it needs {(size + _RESERVE) / _MEGABYTE:.0f} MB free in {folder} ({disk}): free some"
+    return f"it needs {megabytes(size + _RESERVE, 0)} free in {folder} ({disk}): free some"
 
 
 def no_space(folder: Path) -> str:

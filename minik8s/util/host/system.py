@@ -12,6 +12,8 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
+from minik8s.util.linux import mounts
+
 if TYPE_CHECKING:
     import psutil
 
@@ -31,8 +33,6 @@ _SOCKET_PATH_BYTES = 104
 #: Indexes into :func:`_stat`.
 _STATE = 0
 _START_TIME = 19
-#: An index into a line of ``/proc/self/mountinfo``.
-_MOUNT_POINT = 4
 
 # -- processes --
 
@@ -207,10 +207,7 @@ def mount_points() -> list[str]:
         import psutil
 
         return [mount.mountpoint for mount in psutil.disk_partitions(all=True)]
-    with open("/proc/self/mountinfo", "rb") as file:
-        escaped = [line.split(b" ")[_MOUNT_POINT] for line in file]
-    # The kernel writes spaces and the like as octal escapes.
-    return [os.fsdecode(path.decode("unicode_escape").encode("latin-1")) for path in escaped]
+    return [mount.mount_point for mount in mounts.read()]
 
 
 @contextlib.contextmanager

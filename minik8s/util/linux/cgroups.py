@@ -7,6 +7,7 @@ import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from minik8s.util.linux.mounts import MountInfo, read
 from minik8s.util.linux.privileges import outer_user
 
 #: The controllers that enforce pods' requests and limits.
@@ -36,23 +37,20 @@ class Hierarchies:
         return [name for name in CONTROLLERS if name not in present]
 
 
-def parse_mountinfo(text: str) -> Hierarchies:
-    """Parse ``/proc/self/mountinfo``. A cgroup2 mount counts only if v1 has neither ``memory`` nor ``cpu``."""
+def hierarchies_in(table: list[MountInfo]) -> Hierarchies:
+    """Find the hierarchies. A cgroup2 mount counts only if v1 has neither ``memory`` nor ``cpu``."""
     v1: dict[str, str] = {}
     v2 = ""
     mount_points = []
-    for line in text.splitlines():
-        mount, _, file_system = line.partition(" - ")
-        _id, _parent, _device, _root, mount_point, *_ = mount.split()
-        mount_point = mount_point.replace("\\040", " ")
-        fstype, _source, options = file_system.split(" ", 2)
-        if fstype in ("cgroup", "cgroup2"):
+    for mount in table:
+        mount_point = mount.mount_point
+        if mount.filesystem in ("cgroup", "cgroup2"):
             mount_points.append(mount_point)
-        if fstype == "cgroup":
-            for option in options.split(","):
+        if mount.filesystem == "cgroup":
+            for option in mount.options:
                 if option in _V1_WANTED:
                     v1.setdefault(option, mount_point)
-        elif fstype == "cgroup2":
+        elif mount.filesystem == "cgroup2":
             v2 = v2 or mount_point
     if "memory" in v1 or "cpu" in v1:
         return Hierarchies(
@@ -65,7 +63,7 @@ def parse_mountinfo(text: str) -> Hierarchies:
 
 def mounted() -> Hierarchies:
     """Return the host's mounted cgroup hierarchies, writable or not."""
-    return parse_mountinfo(Path("/proc/self/mountinfo").read_text(encoding="utf-8", errors="surrogateescape"))
+    return hierarchies_in(read())
 
 
 def writable(hierarchies: Hierarchies) -> Hierarchies:

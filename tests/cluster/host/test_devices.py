@@ -3,6 +3,7 @@
 import pytest
 
 from minik8s.cluster.host.devices import stray_mounts
+from minik8s.util.linux import mounts
 
 MACHINE = ["2 1 0:5 / /dev rw shared:2 - devtmpfs udev rw"]
 CONTAINER = ["2 1 0:60 / /dev rw - tmpfs tmpfs rw"]
@@ -26,4 +27,4 @@ MESSAGE = "8:1 /root/.mk8s/pods/a/containers/main/0//deleted /dev/null rw shared
     ],
 )
 def test_only_mounts_that_cover_a_device_are_stray(lines, expected):
-    assert stray_mounts("\n".join(lines)) == expected
+    assert stray_mounts(mounts.parse("\n".join(lines))) == expected

@@ -17,7 +17,6 @@ from minik8s.controllers.persistentvolumes.local import (
 )
 from minik8s.controllers.persistentvolumes.plan import Bind, claim_step
 from minik8s.kubeclient import Client, Config, InformerFactory
-from minik8s.kubeclient.informer import key_of
 from tests.controllers.objects import node
 from tests.controllers.persistentvolumes.making import claim
 
@@ -98,7 +97,7 @@ async def test_a_class_with_parameters_provisions_nothing(monkeypatch) -> None:
     waiting = claim(storageClassName="standard")
     waiting["metadata"]["annotations"] = {PROVISIONER_ANNOTATIONS[0]: PROVISIONER, volumes.SELECTED_NODE: "node-1"}
     cluster = Cluster(waiting)
-    await cluster.provisioner().reconcile(key_of(waiting))
+    await cluster.provisioner().reconcile(meta.key(waiting))
     assert (cluster.volumes, cluster.directories) == ({}, set())
 
 

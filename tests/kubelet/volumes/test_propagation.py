@@ -7,6 +7,7 @@ import pytest
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.volumes import propagation
+from minik8s.util.linux import mounts
 from tests.kubelet.conftest import Node
 from tests.kubelet.making import container
 
@@ -29,13 +30,15 @@ MOUNTINFO = """\
     ],
 )
 def test_propagation_is_limited_by_the_sources_mount(source: str, wanted: str, possible: str) -> None:
-    assert propagation.possible(Mount("/x", source, propagation=wanted), MOUNTINFO).propagation == possible
+    assert (
+        propagation.possible(Mount("/x", source, propagation=wanted), mounts.parse(MOUNTINFO)).propagation == possible
+    )
 
 
 @pytest.mark.parametrize("is_native", [True, False])
 def test_bidirectional_is_refused_unless_its_source_is_shared(is_native: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(propagation, "has_root", lambda: True)
-    monkeypatch.setattr(propagation, "_mountinfo", lambda: MOUNTINFO)
+    monkeypatch.setattr(mounts, "read", lambda: mounts.parse(MOUNTINFO))
     shared = Mount("/x", "/both/x", propagation="BIDIRECTIONAL")
     assert propagation.limit(shared, is_native=is_native) == shared
     for source in ("/one way/x", "/both/private/x"):
@@ -46,24 +49,26 @@ def test_bidirectional_is_refused_unless_its_source_is_shared(is_native: bool, m
 def test_bidirectional_is_refused_to_a_user_without_namespaces(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(propagation, "has_root", lambda: False)
     monkeypatch.setattr(propagation.netns, "can_configure", lambda: False)
-    monkeypatch.setattr(propagation, "_mountinfo", lambda: MOUNTINFO)
+    monkeypatch.setattr(mounts, "read", lambda: mounts.parse(MOUNTINFO))
     with pytest.raises(ContainerFailure, match="no namespaces of its own"):
         propagation.limit(Mount("/x", "/both/x", propagation="BIDIRECTIONAL"), is_native=True)
 
 
 def test_source_behind_a_link_is_passed_by_its_real_path(tmp_path: Path) -> None:
     (tmp_path / "link").symlink_to("/both")
-    mount = propagation.possible(Mount("/x", f"{tmp_path}/link/netns", propagation="BIDIRECTIONAL"), MOUNTINFO)
+    mount = propagation.possible(
+        Mount("/x", f"{tmp_path}/link/netns", propagation="BIDIRECTIONAL"), mounts.parse(MOUNTINFO)
+    )
     assert (mount.host_path, mount.propagation) == ("/both/netns", "BIDIRECTIONAL")
 
 
 async def test_pod_starts_and_an_event_says_that_propagation_is_limited(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(propagation, "_mountinfo", lambda: MOUNTINFO)
+    monkeypatch.setattr(mounts, "read", lambda: mounts.parse(MOUNTINFO))
     await node.start("--container-runtime-endpoint=unix:///unused/containerd.sock")  # the runtime stays the fake
-    mounts = [{"name": "sys", "mountPath": "/host/sys", "mountPropagation": "HostToContainer"}]
-    await node.create("agent", container(volumeMounts=mounts), volumes=[{"name": "sys", "hostPath": {"path": "/sys"}}])
+    wanted = [{"name": "sys", "mountPath": "/host/sys", "mountPropagation": "HostToContainer"}]
+    await node.create("agent", container(volumeMounts=wanted), volumes=[{"name": "sys", "hostPath": {"path": "/sys"}}])
     await node.running("agent")
 
     async def limited() -> list[str]:

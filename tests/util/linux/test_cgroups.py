@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.util.linux import cgroups
+from minik8s.util.linux import cgroups, mounts
 from minik8s.util.linux.cgroups import Hierarchies
 
 MANAGER = "/user.slice/user-1000.slice/user@1000.service"
@@ -20,9 +20,11 @@ def test_missing_controllers_come_from_the_kernel_for_root_and_from_systemd_for_
 
 
 def test_a_hybrid_machine_without_the_memory_controller_uses_v1():
-    found = cgroups.parse_mountinfo(
-        "1 0 0:1 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw\n"
-        "2 0 0:2 / /sys/fs/cgroup/cpu,cpuacct rw - cgroup cgroup rw,cpu,cpuacct\n"
+    found = cgroups.hierarchies_in(
+        mounts.parse(
+            "1 0 0:1 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw\n"
+            "2 0 0:2 / /sys/fs/cgroup/cpu,cpuacct rw - cgroup cgroup rw,cpu,cpuacct\n"
+        )
     )
     assert (found.version, found.missing()) == (1, ["memory", "pids"])
 

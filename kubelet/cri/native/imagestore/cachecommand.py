@@ -7,14 +7,11 @@ from minik8s.images import imagecache
 from minik8s.kubelet.cri.native.imagestore import migration
 from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, existing, size_limit
 from minik8s.kubelet.cri.shim import private
-
-
-def _megabytes(size: int) -> str:
-    return f"{size / 1e6:.1f} MB"
+from minik8s.util.formats.sizes import megabytes
 
 
 def _summary(entries: list[CachedLayer]) -> str:
-    return f"{len(entries)} ({_megabytes(sum(entry.size for entry in entries))})"
+    return f"{len(entries)} ({megabytes(sum(entry.size for entry in entries))})"
 
 
 def _run(verb: str) -> None:
@@ -22,7 +19,7 @@ def _run(verb: str) -> None:
     if directory is None:
         raise imagecache.CacheError(f"the image cache is turned off: unset {imagecache.VARIABLE}, or name a directory")
     if verb == "prune":
-        print(f"freed {_megabytes(sum(cache.prune() for cache in existing()))}")
+        print(f"freed {megabytes(sum(cache.prune() for cache in existing()))}")
         migration.remove_remains()
         for listing in directory.glob(f"{private.FILE_PREFIX}*"):
             listing.unlink(missing_ok=True)
@@ -42,7 +39,7 @@ def _run(verb: str) -> None:
         print(f"directory: {directory}")
         print(f"layers:    {_summary(entries)}")
         print(f"unneeded:  {_summary(unneeded)}")
-        print(f"limit:     {_megabytes(limit)}")
+        print(f"limit:     {megabytes(limit)}")
 
 
 def main() -> int:

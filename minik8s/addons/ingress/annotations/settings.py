@@ -11,6 +11,7 @@ from minik8s.addons.ingress.annotations import affinity, cors, patterns, unsuppo
 from minik8s.addons.ingress.annotations.unsupported import NGINX
 from minik8s.apimachinery import names
 from minik8s.apimachinery.meta import Object
+from minik8s.util.strconv import parse_bool
 
 IGNORED = "AnnotationIgnored"
 INVALID = "AnnotationInvalid"
@@ -214,9 +215,9 @@ def _networks(reader: _Reader, name: str) -> Networks:
 
 
 def _boolean(text: str) -> bool:
-    if text not in ("1", "t", "T", "true", "TRUE", "True", "0", "f", "F", "false", "FALSE", "False"):
+    if (value := parse_bool(text)) is None:
         raise ValueError("true or false")
-    return text[0] in "1tT"
+    return value
 
 
 def _one_of(*choices: str) -> Callable[[str], str]:

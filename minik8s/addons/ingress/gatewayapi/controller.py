@@ -16,9 +16,10 @@ from minik8s.apimachinery.addresses import ipv4
 from minik8s.apimachinery.addresspool import AddressPool, Unavailable
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, Informer, InformerFactory, TransportError
-from minik8s.kubeclient.informer import split_key, without_managed_fields
+from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.net.listeners import listen
 from minik8s.net.tls.tlsfiles import TlsFiles
+from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
@@ -89,7 +90,7 @@ class GatewayController:
                 try:
                     await self._sync()
                 except (ApiError, TransportError) as error:
-                    log.info("gateways: %s", str(error) or type(error).__name__)
+                    log.info("gateways: %s", error_text(error))
                     asyncio.get_running_loop().call_later(_RETRY_SECONDS, self._changed.set)
                 except Exception:  # Ingresses are served all the same
                     log.exception("gateways: sync failed")
@@ -257,7 +258,9 @@ class GatewayController:
         before = obj.get("status") or {}
         if all((before.get(field) or None) == (value or None) for field, value in status.items()):
             return
-        namespace, name = split_key(key_of(obj)) if "namespace" in obj["metadata"] else ("", obj["metadata"]["name"])
+        namespace, name = (
+            meta.split_key(key_of(obj)) if "namespace" in obj["metadata"] else ("", obj["metadata"]["name"])
+        )
         patch = {"metadata": {"resourceVersion": obj["metadata"]["resourceVersion"]}, "status": status}
         try:
             await self._client.resource(_VERSION, plural).patch(name, patch, namespace or None, subresource="status")

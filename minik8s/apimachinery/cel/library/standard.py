@@ -27,6 +27,7 @@ from minik8s.apimachinery.cel.values import (
     type_name,
     unsigned,
 )
+from minik8s.util.strconv import parse_bool
 
 standard = Library()
 #: The ``string`` conversions, which we redeclare because Kubernetes adds overloads.
@@ -74,13 +75,9 @@ def _conversion_error(value: Any, target_type: str) -> Failure:
     return Failure(f"type conversion error from '{type_name(value)}' to '{target_type}'")
 
 
-_BOOLEANS = dict.fromkeys(("1", "t", "T", "TRUE", "true", "True"), True)
-_BOOLEANS |= dict.fromkeys(("0", "f", "F", "FALSE", "false", "False"), False)
-
-
 @standard("bool(bool) -> bool", "bool(string) -> bool")
 def to_bool(value: Any) -> bool:
-    boolean = value if isinstance(value, bool) else _BOOLEANS.get(value)
+    boolean = value if isinstance(value, bool) else parse_bool(value)
     if boolean is None:
         raise _conversion_error(value, "bool")
     return boolean

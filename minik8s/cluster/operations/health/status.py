@@ -24,6 +24,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import LOAD_BALANCER, Spec
 from minik8s.cluster.state.variants import Bridged
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.util.errors import error_text
 from minik8s.util.linux.privileges import has_root
 
 if TYPE_CHECKING:
@@ -173,7 +174,7 @@ async def _add_machines(report: Status, home: Home, spec: Spec) -> None:
             if spec.role.runs_control_plane:
                 report.problems += await adoption.refusals(client)
     except (ApiError, TransportError) as error:
-        report.problems.append(f"cannot list the machines: {str(error) or type(error).__name__}")
+        report.problems.append(f"cannot list the machines: {error_text(error)}")
     for machine in report.machines:
         if machine.role == machines.CONTROL_PLANE and not machine.ready:
             report.problems.append(_unready_control_plane(machine, report, spec))
@@ -247,7 +248,7 @@ async def _nodes(provider: Handle, report: Status) -> list[NodeRow]:
     except (ApiError, TransportError, TimeoutError) as error:
         from minik8s.cluster.certs import validity  # slow to import
 
-        report.problems.append(f"the API server does not answer: {str(error) or type(error).__name__}")
+        report.problems.append(f"the API server does not answer: {error_text(error)}")
         explain = validity.of_cluster if is_control_plane(spec) else validity.of_worker
         if clock_problem := explain(provider.home.pki, report.cluster):
             report.problems.append(clock_problem)

@@ -14,6 +14,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.util.formats.sizes import megabytes
 from minik8s.util.host import diskspace, statefile
 
 _PARALLEL = 4
@@ -57,12 +58,12 @@ async def share(home: Home, spec: Spec, archive: Archive, file: Path, thin: Path
             except ClusterError as error:
                 print(f"error: {node} lacks the image: {error}", file=sys.stderr)
                 return False
-            part = f", which needed only {sent.stat().st_size / 1e6:.1f} MB" if sent == thin else ""
+            part = f", which needed only {megabytes(sent.stat().st_size)}" if sent == thin else ""
             progress.done(f"copied it to {node}{part}")
             return True
 
         if ready:
-            progress.note(f"copying {file.stat().st_size / 1e6:.1f} MB to {', '.join(ready)}")
+            progress.note(f"copying {megabytes(file.stat().st_size)} to {', '.join(ready)}")
         results = await asyncio.gather(*map(send_to, ready))
     if absent := [meta.name(node) for node in nodes if meta.name(node) not in ready]:
         progress.note(f"these nodes get the image once they are Ready: {', '.join(absent)}")

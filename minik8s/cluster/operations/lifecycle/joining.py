@@ -37,6 +37,7 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.util import wait
+from minik8s.util.errors import error_text
 from minik8s.util.host import statefile, system
 
 _RESERVED_NAMES = re.compile(r"node-\d+")
@@ -326,9 +327,7 @@ async def leave_store(home: Home) -> None:
         try:
             await store.remove(home, store_url, node, joined.peer_url(spec))
         except (ApiError, TransportError) as error:
-            raise ClusterError(
-                f"cannot remove this machine's store member: {str(error) or type(error).__name__}"
-            ) from None
+            raise ClusterError(f"cannot remove this machine's store member: {error_text(error)}") from None
 
 
 async def check_reachable(home: Home) -> None:
@@ -350,6 +349,6 @@ async def _annotate_node(home: Home, annotations: dict[str, str]) -> None:
             await client.resource("v1", "nodes").patch(node, {"metadata": {"annotations": annotations}})
     except (ApiError, TransportError) as error:
         raise ClusterError(
-            f"cannot tell the cluster that {node} leaves ({str(error) or type(error).__name__}): "
+            f"cannot tell the cluster that {node} leaves ({error_text(error)}): "
             f"run mk8s node remove {node} on a control plane"
         ) from None

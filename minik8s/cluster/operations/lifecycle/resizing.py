@@ -22,6 +22,7 @@ from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import JoinedControlPlane, Worker
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.util.errors import error_text
 
 _T = TypeVar("_T")
 
@@ -163,4 +164,4 @@ def _ask(requests: Coroutine[Any, Any, _T]) -> _T:
     try:
         return asyncio.run(requests)
     except (ApiError, TransportError) as error:
-        raise ClusterError(f"the API server failed ({str(error) or type(error).__name__}): see mk8s status") from None
+        raise ClusterError(f"the API server failed ({error_text(error)}): see mk8s status") from None

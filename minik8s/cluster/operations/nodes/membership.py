@@ -19,6 +19,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Settings, Spec
 from minik8s.cluster.state.variants import Bridged, Joined
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.util.errors import error_text
 
 if TYPE_CHECKING:
     from minik8s.cluster.machines.controlplanes import ControlPlane
@@ -198,6 +199,6 @@ async def _leaving(home: Home, spec: Spec) -> AsyncIterator["Client"]:
             yield client
     except (ApiError, TransportError, TimeoutError) as error:
         raise ClusterError(
-            f"cannot tell the cluster that this machine leaves ({str(error) or type(error).__name__}): "
+            f"cannot tell the cluster that this machine leaves ({error_text(error)}): "
             f"run mk8s node remove {machine.name(spec)} on another control plane"
         ) from None

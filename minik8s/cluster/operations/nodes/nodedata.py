@@ -4,6 +4,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster.host import filesystem
@@ -28,7 +29,7 @@ def losses(home: Home, node: str, pods: list[Object], volumes: list[Object]) -> 
 def _loss_of(pod: Object) -> str:
     """Describe what evicting a pod loses, by the rules of ``kubectl drain``; empty if nothing."""
     name = f"{pod['metadata']['namespace']}/{meta.name(pod)}"
-    if pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
+    if is_terminal(pod):
         return ""
     if not meta.controller_of(pod):
         return f"the pod {name}, which has no controller"

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import NamedTuple
 
+from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster.operations.workflow.baselines import Baseline
@@ -67,7 +68,7 @@ def missing(
     settled = []
     for pod in active:
         is_elsewhere = nodes is not None and pod["spec"].get("nodeName") not in (None, *nodes)
-        has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+        has_ended = is_terminal(pod)
         if is_elsewhere and not has_ended:
             wanted[workload(pod)] -= 1
         elif not is_elsewhere and is_settled(pod) and stale.isdisjoint(_containers(pod)):

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from minik8s.api import hollow
 from minik8s.api.classes import default_storage_class
+from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster.operations.probe import objects, outside
@@ -144,7 +145,7 @@ async def _require_phase(session: Session, name: str, node: str, wanted: str) ->
         state = container["state"].get("waiting") or container["state"].get("terminated") or {}
         lines += [": ".join(filter(None, [state.get("reason"), state.get("message", "").strip()]))]
     seen = "\n".join(filter(None, lines)) + await session.warnings(name)
-    if status["phase"] in ("Succeeded", "Failed"):
+    if status["phase"] in TERMINAL_PHASES:
         raise Failed(seen)
     ready = meta.get_condition(await session.api("nodes").get(node), "Ready")
     if ready and ready["status"] != "True":

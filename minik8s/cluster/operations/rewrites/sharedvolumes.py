@@ -9,6 +9,7 @@ from typing import Any
 import orjson
 
 from minik8s.api import volumes
+from minik8s.api.pod import is_terminal
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.rewrites import localize
 from minik8s.cluster.state.home import Home
@@ -55,7 +56,7 @@ def refuse_second_writers(values: Mapping[str, bytes], spec: Spec, home: Home, f
 def _pods(objects: dict[str, Any]) -> Iterator[tuple[str, Any]]:
     """Yield the pods that would start unasked, each with a name for the user."""
     for key, obj in sorted(objects.items()):
-        if key.startswith(_PODS) and obj.get("status", {}).get("phase") not in ("Succeeded", "Failed"):
+        if key.startswith(_PODS) and not is_terminal(obj):
             yield f"pod {key.removeprefix(_PODS)}", obj
         elif key.startswith(_CRON_JOBS) and not obj["spec"].get("suspend"):
             template = obj["spec"]["jobTemplate"]["spec"]["template"]

@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 
 import orjson
 
+from minik8s.api.pod import is_terminal
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state.home import Home
@@ -97,7 +98,7 @@ def _restored_pod(saved_value: bytes, current_value: bytes | None) -> bytes | No
         return saved_value
     if "deletionTimestamp" in saved["metadata"]:
         return None
-    if _has_ended(saved):
+    if is_terminal(saved):
         return saved_value
     if current_value and _is_still_running(saved, _parsed(current_value)):
         return _with_status_of(saved_value, current_value)
@@ -115,11 +116,7 @@ def _restored_pod(saved_value: bytes, current_value: bytes | None) -> bytes | No
 def _is_still_running(saved: dict[str, Any], current: dict[str, Any]) -> bool:
     if not current or _uid(current) != _uid(saved):
         return False
-    return not _has_ended(current) and "deletionTimestamp" not in current["metadata"]
-
-
-def _has_ended(pod: dict[str, Any]) -> bool:
-    return pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+    return not is_terminal(current) and "deletionTimestamp" not in current["metadata"]
 
 
 def _with_status_of(saved_value: bytes, current_value: bytes) -> bytes:

@@ -17,6 +17,7 @@ from minik8s.cluster.providers.registry import provider_of, store_members
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.util import wait
+from minik8s.util.formats.sizes import megabytes
 from minik8s.util.host import ballast, diskspace
 
 if TYPE_CHECKING:
@@ -95,7 +96,7 @@ async def _compact(home: Home, progress: Progress) -> None:
             progress.note(f"{member} is not defragmented, since it does not answer")
         used = int((await _status(client))["dbSizeInUse"])
         quota = await _quota(client)
-        usage = f"{_megabytes(used)} of its quota of {_megabytes(quota)}"
+        usage = f"{megabytes(used)} of its quota of {megabytes(quota)}"
         if used >= quota:
             raise ClusterError(
                 f"the store is still full: without their history, its objects take {usage}\n"
@@ -145,7 +146,7 @@ async def _defragment(home: Home, member: str, progress: Progress) -> None:
         used = int((await _status(client))["dbSizeInUse"])
         disk = diskspace.containing(store_members(home)[member].directory)
         if disk and disk.free < used + _MARGIN:
-            progress.note(f"{member} is not defragmented, for lack of {_megabytes(used + _MARGIN)} for a copy ({disk})")
+            progress.note(f"{member} is not defragmented, for lack of {megabytes(used + _MARGIN)} for a copy ({disk})")
             return
         progress.update(f"defragmenting {member}")
         await client.json("POST", "/v3/maintenance/defragment", body={}, timeout=_LONG_TIMEOUT)
@@ -170,8 +171,4 @@ async def _largest(client: "Client") -> str:
             sizes[key.decode(errors="replace").rpartition("/")[0]] += len(item.get("value", "")) * 3 // 4
             start = key + b"\0"
         if not page.get("more"):
-            return ", ".join(f"{prefix}/ ({_megabytes(size)})" for prefix, size in sizes.most_common(_LISTED))
-
-
-def _megabytes(size: int) -> str:
-    return f"{size / 1e6:.1f} MB"
+            return ", ".join(f"{prefix}/ ({megabytes(size)})" for prefix, size in sizes.most_common(_LISTED))

@@ -17,7 +17,7 @@ from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.kubeclient.transport.http import HttpClient
 from minik8s.util import wait
-from minik8s.util.retrylog import describe
+from minik8s.util.errors import error_text
 
 _POLL_SECONDS = 0.3
 _REPORT_SECONDS = 20.0
@@ -44,7 +44,7 @@ async def wait_for(subject: str, check: Callable[[], Awaitable[str]]) -> None:
             problem = await check()
         except (ApiError, TransportError) as error:
             # A failing /readyz lists its passing checks too.
-            problem = re.sub(r"(?m)^\[\+\].*\n", "", describe(error)).partition("\n")[0] or repr(error)
+            problem = re.sub(r"(?m)^\[\+\].*\n", "", error_text(error)).partition("\n")[0] or repr(error)
         if not problem:
             return
         if time.monotonic() - reported_at > _REPORT_SECONDS:

@@ -9,10 +9,10 @@ import socket
 import subprocess
 import sys
 import time
-from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+from minik8s.apimachinery import meta
 from minik8s.cluster.providers.compose.containers import (
     CONTAINERIZED,
     ENGINE,
@@ -70,7 +70,7 @@ def _should_resume(container: dict[str, Any], since: float) -> bool:
     """Return whether a long-running container with a network of its own has exited after the Unix time ``since``."""
     state = container["State"]
     host_config = container["HostConfig"]
-    has_stopped = state["Status"] == "exited" and datetime.fromisoformat(state["FinishedAt"]).timestamp() > since
+    has_stopped = state["Status"] == "exited" and meta.parse_time(state["FinishedAt"]) > since
     restarts = host_config["RestartPolicy"]["Name"] == "unless-stopped"
     return has_stopped and restarts and not host_config["NetworkMode"].startswith("container:")
 

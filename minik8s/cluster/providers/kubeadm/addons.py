@@ -179,4 +179,4 @@ def _is_ready(pod: Object, began: float, alive: set[str]) -> bool:
         return True
     # After a resume, the stored status may still be that of the previous run.
     states = [status["state"].get("running") for status in pod["status"].get("containerStatuses", ())]
-    return all(state and datetime.fromisoformat(state["startedAt"]).timestamp() >= int(began) for state in states)
+    return all(state and meta.parse_time(state["startedAt"]) >= int(began) for state in states)

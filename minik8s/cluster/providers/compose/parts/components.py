@@ -4,11 +4,11 @@ import contextlib
 import re
 import time
 from collections.abc import Iterator
-from datetime import datetime
 from urllib.parse import urlsplit
 
 import orjson
 
+from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.parts import STANDARD_READYZ
 from minik8s.cluster.providers.compose.containers import SERVICE, STAND_IN_SUFFIX
@@ -108,5 +108,5 @@ def _row(name: str, container: Container) -> Row:
     state = container["State"]
     port = 2379 if name.startswith("etcd") else urlsplit(_readyz(name)).port
     host = container["Config"]["Labels"][SERVICE].removesuffix("-proxy")
-    age = time.time() - datetime.fromisoformat(state["StartedAt"]).timestamp() if state["Pid"] else 0.0
+    age = time.time() - meta.parse_time(state["StartedAt"]) if state["Pid"] else 0.0
     return Row(name, state["Pid"], f"{host}:{port}" if port else "", DOWN, 0, container["RestartCount"], age)

@@ -6,10 +6,10 @@ from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, cast
 from unittest.mock import patch
 
+from minik8s.api.pod import is_active
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.replicaset import ReplicaSetController
-from minik8s.controllers.util.pods import is_active
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.learn.story import Failure, Story, case
 from minik8s.simulation.components import Topology
