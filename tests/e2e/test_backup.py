@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.cluster.state.spec import Spec
 from tests.cluster.operations.stopped import KEY, flip_a_bit
 from tests.e2e.notes import CLAIM, POD, note
 from tests.e2e.running import Running, eventually
@@ -74,12 +75,21 @@ def create_marked_object(cluster: Running) -> None:
     cluster.kubectl("create", "configmap", "kept", "--from-literal=k=a-marked-value")
 
 
-def assert_damaged_member_is_named_and_replaced_while_the_cluster_runs(mine: Running) -> None:
+def start_with_a_damaged_member(mine: Running) -> str | None:
+    """Return what `up` prints, or None if another test's cluster took a port meanwhile: that rebuilds the store."""
+    mine.kubectl("delete", "configmap", "kept", "--ignore-not-found")
     create_marked_object(mine)
+    ports = Spec.load(mine.home).ports
     mine.down()
     [segment] = mine.home.etcd("etcd-0").glob("member/wal/*.wal")
     flip_a_bit(segment)
-    assert "store member etcd-0 is damaged" in mine.up().stdout
+    printed = mine.up().stdout
+    return printed if Spec.load(mine.home).ports == ports else None
+
+
+def assert_damaged_member_is_named_and_replaced_while_the_cluster_runs(mine: Running) -> None:
+    printed = eventually(lambda: start_with_a_damaged_member(mine), "the cluster keeps its ports", 300)
+    assert "store member etcd-0 is damaged" in printed
     mine.kubectl("create", "configmap", "later")
     eventually(
         lambda: "mk8s store repair" in json.dumps(mine.status()["problems"]), "status names the repair", interval=1
