@@ -47,14 +47,14 @@ class ScaleClient:
 
     async def scale(self, namespace: str, reference: Object) -> tuple[Object, ApiResource]:
         """Return the referenced object's Scale and its API resource. Raises :class:`NoTarget`."""
-        first_error: Exception | None = None
+        errors = []
         for resource in await self.resources(reference.get("apiVersion", ""), reference["kind"]):
             try:
                 client = self._client.resource(resource.api_version, resource.plural)
                 return await client.get(reference["name"], namespace, subresource="scale"), resource
             except (ApiError, TransportError) as error:
-                first_error = first_error or error
-        raise NoTarget(error_text(first_error))
+                errors.append(error)
+        raise NoTarget(error_text(errors[0]))
 
     async def set(self, scale: Object, resource: ApiResource, replicas: int) -> None:
         """Update the Scale's replica count. Raises ApiError.
