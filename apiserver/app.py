@@ -10,6 +10,7 @@ from starlette.types import ASGIApp
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.faults.injector import Injector, Settings
 from minik8s.apiserver.filters.audit import AuditFilter, Auditor
 from minik8s.apiserver.filters.authentication import AuthenticationFilter
 from minik8s.apiserver.filters.authorization import AuthorizationFilter
@@ -89,7 +90,6 @@ class App(FastAPI):
             return []
         # Imported here, so that a server without fault injection starts sooner and stays smaller.
         from minik8s.apiserver.faults.filter import FaultFilter
-        from minik8s.apiserver.faults.injector import Injector, Settings
         from minik8s.apiserver.routes import faults
 
         injector = Injector(self._context.options.fault_injection_log)

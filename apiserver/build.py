@@ -127,8 +127,6 @@ def _front_proxy(options: Options) -> FrontProxy | None:
 def _authorization_webhook(options: Options) -> "AuthorizationWebhook | None":
     if "Webhook" not in options.authorization_modes:
         return None
-    from minik8s.apiserver.authorization.webhook import AuthorizationWebhook
-
     return AuthorizationWebhook(options)
 
 

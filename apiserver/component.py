@@ -11,6 +11,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.http2.connection import DEFAULT_STREAMS, Http2Settings
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.poststarthooks import bootstrap
+from minik8s.apiserver.serving import selfsigned
 from minik8s.apiserver.serving.server import build
 from minik8s.apiserver.storage.compactor import Compactor
 from minik8s.componentbase import liveness
@@ -33,8 +34,6 @@ async def run(options: Options, world: World = MACHINE) -> int:
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
     try:
         if options.cert_dir and not any(map(os.path.exists, (options.tls_cert_file, options.tls_private_key_file))):
-            from minik8s.apiserver.serving import selfsigned
-
             selfsigned.generate(options)
         capabilities.allow_privileged = options.allow_privileged
         context = build_context(options)

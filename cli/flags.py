@@ -13,6 +13,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.strconv import parse_bool
 
 _LINE = re.compile(r"(?:-(\w), )?--([\w-]+)=(.*?)(?: <(\S+)>)?:(?: +|$)(.*)")
@@ -107,8 +108,6 @@ def key_values(texts: list[str]) -> dict[str, str]:
 
 
 def _seconds(text: str) -> float:
-    from minik8s.util.formats.duration import parse_seconds
-
     return parse_seconds(text)
 
 

@@ -74,7 +74,7 @@ from minik8s.kubelet.server.server import KubeletServer
 from minik8s.kubelet.shutdown.phases import periods
 from minik8s.kubelet.shutdown.server import ShutdownServer
 from minik8s.kubelet.status.manager import StatusManager
-from minik8s.kubelet.volumes import propagation
+from minik8s.kubelet.volumes import handover, propagation
 from minik8s.kubelet.volumes.csi.plugin import CSIPlugin
 from minik8s.kubelet.volumes.manager import VolumeManager
 from minik8s.kubelet.volumes.ownership import has_one_id
@@ -214,15 +214,11 @@ class Kubelet:
         )
 
     def _new_certificates(self) -> "CertificateProjections":
-        from minik8s.kubelet.volumes.certificates import CertificateProjections
-
         return CertificateProjections(self.client, self.node_state.get_node, self.workers.retry, self.events.event)
 
     def _new_cpu_manager(self) -> "CPUManager | None":
         if self.options.cpu_manager_policy != "static":
             return None
-        from minik8s.kubelet.cm.cpus.manager import CPUManager
-
         whole_cpus = math.ceil(self.options.reserved.get("cpu", 0) / 1000)
         reserved = self.options.reserved_cpus or frozenset(sorted(os.sched_getaffinity(0))[:whole_cpus])
         return CPUManager(self.runtime, self.cache, self.layout.root, reserved, self._active_uids)
@@ -426,8 +422,6 @@ class Kubelet:
         if self._secrets_in_memory:
             self.volumes.keep_secrets_in_memory(self.options.runtime_endpoint)
         if self.layout.on_disk and self.layout.volume_owners.exists() and not has_one_id():
-            from minik8s.kubelet.volumes import handover  # only once, after gaining subordinate ids
-
             await asyncio.to_thread(handover.hand_over, self.layout)
         await self.cache.relist()
         runtime_name, _ = await self.runtime.version()

@@ -10,9 +10,11 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery import names, quantity, v1
+from minik8s.componentbase import upstream
 from minik8s.componentbase.flags import duration, flag, parse, parts, period, several
 from minik8s.componentbase.options import Connecting, Logging, TlsOptions, outgoing_address
 from minik8s.kubelet.cm.cpus import cpuset
+from minik8s.kubelet.configuration import flags
 from minik8s.kubelet.sysctls import Allowlist
 from minik8s.kubelet.thresholds import SIGNALS, Threshold
 from minik8s.kubelet.volumes.hostpath import NodeMount
@@ -369,12 +371,8 @@ def read(argv: Sequence[str] | None = None) -> Options:
 
 
 def _warn_of_limit(gate: str) -> None:
-    from minik8s.componentbase import upstream
-
     upstream.warn(upstream.limit(gate))
 
 
 def _config_file_flags(document: dict[str, Any]) -> dict[str, str | Path]:
-    from minik8s.kubelet.configuration import flags
-
     return {name: Path(value) if value and name in _PATH_FLAGS else value for name, value in flags(document).items()}

@@ -28,6 +28,7 @@ from minik8s.kubeclient import Client, Config, InformerFactory, failureevents
 from minik8s.kubeclient.events import EventRecorder
 from minik8s.kubeclient.informer import Informer, without_managed_fields
 from minik8s.proxy import metrics, modes, timeouts
+from minik8s.proxy.dns.forwarder import Forwarder
 from minik8s.proxy.dns.zone import Zone
 from minik8s.proxy.healthchecks import ServiceHealthServer
 from minik8s.proxy.hostloopback import HostLoopback
@@ -222,9 +223,6 @@ async def _start_dns(
     """Start the node's DNS server, if ``--cluster-dns`` is set."""
     if not options.cluster_dns:
         return None
-    from minik8s.proxy.dns.forwarder import Forwarder  # brings a library that only DNS needs
-    from minik8s.proxy.dns.server import DnsServer
-
     zone = Zone(
         options.cluster_domain, options.cluster_dns, services, slices, host=await _host_address(options.host_address)
     )

@@ -15,7 +15,11 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import InformerFactory
 from minik8s.proxy.iptables import nfacct
 from minik8s.proxy.iptables.commands import Iptables, allow_localhost_node_ports, forbid_localhost_node_ports
-from minik8s.proxy.ipvs import TABLE
+from minik8s.proxy.ipvs import TABLE, link, servers
+from minik8s.proxy.ipvs.program import Ipvsadm
+from minik8s.proxy.ipvs.proxier import IpvsProxier
+from minik8s.proxy.nftables.kernel import Kernel
+from minik8s.proxy.nftables.syncer import NftablesProxier
 from minik8s.proxy.options import Options
 from minik8s.proxy.program import ProgramError
 from minik8s.proxy.rules import Settings
@@ -66,15 +70,11 @@ class _Iptables:
 
 class _Nftables:
     async def why_unusable(self, family: int) -> str | None:
-        from minik8s.proxy.nftables.kernel import Kernel
-
         return Kernel().why_unusable()
 
     def proxier(
         self, tracker: ChangeTracker, settings: Settings, factory: InformerFactory, options: Options
     ) -> BaseProxier[Any]:
-        from minik8s.proxy.nftables.syncer import NftablesProxier
-
         proxier = NftablesProxier(tracker, settings)
         cidrs = factory.informer("networking.k8s.io/v1", "servicecidrs")
         cidrs.on_any(lambda _: proxier.set_service_cidrs(_networks(cidrs.list(), settings.family)))
@@ -87,23 +87,16 @@ class _Nftables:
 
 class _Ipvs:
     async def why_unusable(self, family: int) -> str | None:
-        from minik8s.proxy.ipvs.program import Ipvsadm
-
         return await Ipvsadm().why_unusable()
 
     def proxier(
         self, tracker: ChangeTracker, settings: Settings, factory: InformerFactory, options: Options
     ) -> BaseProxier[Any]:
-        from minik8s.proxy.ipvs.proxier import IpvsProxier
-
         return IpvsProxier(tracker, settings, options)
 
     async def clean_up(self, family: int) -> None:
         if not _has_table(TABLE, family):
             return
-        from minik8s.proxy.ipvs import link, servers
-        from minik8s.proxy.ipvs.program import Ipvsadm
-
         link.release(family)
         ipvs = Ipvsadm()
         await ipvs.write([servers.removal(place) for place in await ipvs.servers(family)])

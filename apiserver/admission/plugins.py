@@ -18,6 +18,7 @@ from minik8s.apiserver.admission.certificates import (
 from minik8s.apiserver.admission.chain import Plugin
 from minik8s.apiserver.admission.devices import AdminAccess, ClaimStatus
 from minik8s.apiserver.admission.externalips import DenyServiceExternalIPs
+from minik8s.apiserver.admission.imagepolicy import ImagePolicyWebhook
 from minik8s.apiserver.admission.ingresses import DefaultIngressClass
 from minik8s.apiserver.admission.limitranger import LimitRanger
 from minik8s.apiserver.admission.lister import Lister
@@ -130,8 +131,6 @@ def _factories(context: Context, configured: dict[str, Object]) -> dict[str, Cal
         return OwnerReferencesPermissionEnforcement(context.authorizer)
 
     def image_policy() -> Plugin:
-        from minik8s.apiserver.admission.imagepolicy import ImagePolicyWebhook  # rarely enabled
-
         return ImagePolicyWebhook(configured.get("ImagePolicyWebhook", {}))
 
     def external_ips() -> Plugin:

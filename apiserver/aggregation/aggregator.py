@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import served
-from minik8s.apiserver.aggregation import priorities
+from minik8s.apiserver.aggregation import priorities, proxy
 from minik8s.apiserver.aggregation.metrics import AvailabilityCollector
 from minik8s.apiserver.aggregation.priorities import Priority
 from minik8s.apiserver.authentication.requestheader import names_of
@@ -75,8 +75,6 @@ class Aggregator:
                 self._replace(name, fallback(self._context) if fallback else None)
 
     def _new_provider(self, apiservice: Object) -> "Provider":
-        from minik8s.apiserver.aggregation.provider import Provider
-
         return Provider(self._context, apiservice)
 
     def _replace(self, name: str, provider: "Provider | ResourceMetricsApi | None") -> None:
@@ -115,8 +113,6 @@ class Aggregator:
         assert provider is not None, "the caller has checked that the path is aggregated"
         if isinstance(provider, ResourceMetricsApi):
             return await provider.answer(request)
-        from minik8s.apiserver.aggregation import proxy
-
         return await proxy.proxy_request(request, provider, frozenset(names_of(self._context.options)))
 
     # --- merged discovery
@@ -165,8 +161,6 @@ class Aggregator:
     async def merged_openapi(self, own: bytes, *, protobuf: bool) -> bytes:
         """Return the merged OpenAPI v2 document, gzipped. ``own`` is this server's document as gzipped JSON."""
         if self._merged is None:
-            from minik8s.apiserver.aggregation.openapi import MergedSpecCache
-
             self._merged = MergedSpecCache()
         return bytes(await self._merged.get(own, self.documents(), protobuf=protobuf))
 

@@ -1,9 +1,12 @@
 """Builds the optional token authenticators in upstream's order: bootstrap tokens, OIDC and webhook."""
 
 from minik8s.apimachinery.resources import lookup
+from minik8s.apiserver.authentication.bootstraptoken import BootstrapTokens
+from minik8s.apiserver.authentication.tokenwebhook import TokenWebhook
 from minik8s.apiserver.authentication.user import TokenAuthenticator
 from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.options import Options
+from minik8s.apiserver.webhooks.generic import GenericWebhook
 
 _WEBHOOK = "--authentication-token-webhook-config-file"
 
@@ -12,8 +15,6 @@ def optional_authenticators(options: Options, cacher: Cacher) -> list[TokenAuthe
     """Return the token authenticators that the flags enable. Raises ValueError for invalid options."""
     authenticators: list[TokenAuthenticator] = []
     if options.enable_bootstrap_token_auth:
-        from minik8s.apiserver.authentication.bootstraptoken import BootstrapTokens
-
         secrets = lookup("", "v1", "secrets")
         assert secrets is not None, "secrets are a row of the resource table"
         authenticators.append(BootstrapTokens(cacher.cache(secrets)))
@@ -25,9 +26,6 @@ def optional_authenticators(options: Options, cacher: Cacher) -> list[TokenAuthe
             oidc.start_reloading()
         authenticators.append(oidc)
     if options.authentication_token_webhook_config_file:
-        from minik8s.apiserver.authentication.tokenwebhook import TokenWebhook
-        from minik8s.apiserver.webhooks.generic import GenericWebhook
-
         webhook = GenericWebhook(_WEBHOOK, options.authentication_token_webhook_config_file)
         version = options.authentication_token_webhook_version
         cache_ttl = options.authentication_token_webhook_cache_ttl

@@ -17,6 +17,7 @@ from minik8s.apiserver.forms import PlainForm, form_for
 from minik8s.apiserver.handlers.queryoptions import TableOptions
 from minik8s.apiserver.handlers.read import body_response
 from minik8s.apiserver.handlers.selection import select
+from minik8s.apiserver.protobuf.encode import encode_body
 from minik8s.apiserver.registry import STRATEGIES
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import PROTOBUF, Response
@@ -52,8 +53,6 @@ async def read(request: Request, resource: Resource, context: Context) -> Respon
     document = form.list(bodies, {})
     if not negotiated.protobuf:
         return body_response(request, document)
-
-    from minik8s.apiserver.protobuf.encode import encode_body  # loaded on first use
 
     return Response(encode_body(orjson.loads(whole(document))), content_type=PROTOBUF)
 

@@ -9,6 +9,7 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import Decoded, decode_object, read_object, strict_error
 from minik8s.apimachinery.stringcache import string_cache
 from minik8s.apiserver.handlers.queryoptions import WriteOptions
+from minik8s.apiserver.protobuf import MalformedBody, decode_body
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.timeslice import sliced
 
@@ -38,11 +39,6 @@ async def read(request: Request, resource: Resource, validation: str, *, kind: K
 
 
 def from_protobuf(body: bytes) -> Object:
-    from minik8s.apiserver.protobuf import (  # rarely needed
-        MalformedBody,
-        decode_body,
-    )
-
     try:
         return decode_body(body)
     except MalformedBody as error:

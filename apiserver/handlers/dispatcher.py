@@ -19,6 +19,7 @@ from minik8s.apiserver.handlers.read import get, list_
 from minik8s.apiserver.handlers.subresources import SUBRESOURCES, binding
 from minik8s.apiserver.handlers.update import update
 from minik8s.apiserver.handlers.watch import watch
+from minik8s.apiserver.protobuf.decode import MalformedBody, message_name
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream, not_allowed, not_found_response
 from minik8s.apiserver.timeslice import set_direct
@@ -150,8 +151,6 @@ def _is_small_write(request: Request, endpoint: Endpoint) -> bool:
 
 def _check_protobuf(resource: Resource) -> None:
     """Raise 406 if the kind has no protobuf encoding. Call before making a change that could not be reported."""
-    from minik8s.apiserver.protobuf.decode import MalformedBody, message_name  # rarely needed
-
     try:
         message_name(resource.api_version, resource.kind)
     except MalformedBody:

@@ -22,7 +22,7 @@ from minik8s.apimachinery.schema import (
 from minik8s.apiserver.admission.chain import Chain
 from minik8s.apiserver.encoding.negotiation import require_acceptable
 from minik8s.apiserver.endpoint import Endpoint, copy_of
-from minik8s.apiserver.handlers import commit, decode
+from minik8s.apiserver.handlers import apply, commit, decode
 from minik8s.apiserver.handlers.create import object_response, set_namespace
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.update import CheckCreate, Prepare, admitted_update, check_name
@@ -51,8 +51,6 @@ async def patch_object(
     """
     info = request.info
     if applies(request, endpoint.resource):
-        from minik8s.apiserver.handlers import apply  # many servers never see an apply
-
         return await apply.apply(request, endpoint, chain, prepare, lease, check_create)
     require_acceptable(request.header(b"accept"))
     options = decode.options(request)

@@ -76,8 +76,6 @@ async def _await_cache(cacher: Cacher, version: int | None) -> bool:
 
 def protobuf_form(endpoint: Endpoint, form: Form) -> "ProtobufForm":
     """Return the serializer for a form that was negotiated as protobuf."""
-    from minik8s.apiserver.handlers.protobufform import ProtobufForm  # loaded on first use
-
     return ProtobufForm(endpoint, form)
 
 

@@ -15,6 +15,8 @@ from minik8s.apiserver import redaction
 from minik8s.apiserver.encoding.negotiation import PROTOBUF_TYPE, prefers_protobuf, prefers_yaml
 from minik8s.apiserver.encoding.pieces import PIECE_BYTES, whole
 from minik8s.apiserver.metrics import Labels, Metrics, RequestTerminated
+from minik8s.apiserver.protobuf import MalformedBody
+from minik8s.apiserver.protobuf.encode import encode_body
 from minik8s.apiserver.request import AuditRecorder, Request
 from minik8s.apiserver.response import JSON, PROTOBUF, Response, Stream, error_response
 from minik8s.apiserver.timeslice import ClientGone, sliced
@@ -74,9 +76,6 @@ async def _offer_protobuf(request: Request, response: Response) -> None:
 
 
 def _to_preferred_protobuf(response: Response, accept: str) -> None:
-    from minik8s.apiserver.protobuf import MalformedBody  # loaded on first use
-    from minik8s.apiserver.protobuf.encode import encode_body
-
     obj = orjson.loads(whole(response.body))
     if not isinstance(obj, dict) or "kind" not in obj or "apiVersion" not in obj:
         return

@@ -18,6 +18,7 @@ from minik8s.apiserver.cacher.watcher import Matches
 from minik8s.apiserver.handlers.queryoptions import SelectorOptions
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.request import Request
+from minik8s.componentbase import upstream
 
 #: The most terms of a selector that are looked up in indexes.
 _MAX_INDEX_TERMS = 4
@@ -67,8 +68,6 @@ def select(request: Request, strategy: Strategy) -> Selection:
     except SelectorError as error:
         raise errors.bad_request(str(error)) from None
     if info.plural == "leases" and "apiserver.kubernetes.io/identity" in labels_text:
-        from minik8s.componentbase import upstream
-
         request.warnings.append(upstream.limit("APIServerIdentity"))
     fields = fields.transform(strategy.check_field_label)
     if info.name and info.verb == "watch" and not fields.empty:

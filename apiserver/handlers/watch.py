@@ -16,6 +16,7 @@ from minik8s.apiserver.handlers.listoptions import check_list_options, parse_res
 from minik8s.apiserver.handlers.queryoptions import TableOptions, WatchOptions
 from minik8s.apiserver.handlers.read import protobuf_form
 from minik8s.apiserver.handlers.selection import select
+from minik8s.apiserver.protobuf.encode import encode_body, encode_event
 from minik8s.apiserver.request import SEND_EVENTS, Request
 from minik8s.apiserver.response import JSON, PROTOBUF, Stream
 from minik8s.util.world import current_world
@@ -100,8 +101,6 @@ def _stream(request: Request, form: Form, events: AsyncIterator[bytes]) -> Strea
 
 async def _error_event(error: StatusError, form: Form) -> AsyncIterator[bytes]:
     if form.protobuf:
-        from minik8s.apiserver.protobuf.encode import encode_body, encode_event  # loaded on first use
-
         yield encode_event("ERROR", encode_body(error.status()))
     else:
         yield orjson.dumps({"type": "ERROR", "object": error.status()}) + b"\n"

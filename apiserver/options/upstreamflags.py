@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from minik8s.apimachinery.resources import RESOURCES
+from minik8s.componentbase import upstream
 from minik8s.componentbase.flags import boolean, flag, parts, period
 
 _TUNING = "accepted for kube-apiserver, which it tunes; it has no effect here"
@@ -31,8 +32,6 @@ def _switches(check: Callable[[str, bool], bool]) -> Callable[[str], str]:
 
 
 def _gate_matches(name: str, enabled: bool) -> bool:
-    from minik8s.componentbase import upstream
-
     return upstream.check_gate(name, enabled)
 
 

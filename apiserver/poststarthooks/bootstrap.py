@@ -25,7 +25,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.ensure import ensure
-from minik8s.apiserver.poststarthooks import flowcontrol, noderoutes
+from minik8s.apiserver.poststarthooks import flowcontrol, noderoutes, rbac
 from minik8s.apiserver.registry.core.service_families import family_of
 from minik8s.etcd_raft.client import EtcdError
 from minik8s.util import wait
@@ -121,8 +121,6 @@ async def _ensure_namespaces(context: Context) -> None:
 async def _ensure_roles(context: Context) -> None:
     if not context.authorizer.uses_roles:
         return
-    from minik8s.apiserver.poststarthooks import rbac  # the role tables are large, and only RBAC needs them
-
     await rbac.run(context)
 
 

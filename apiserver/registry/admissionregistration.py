@@ -9,6 +9,7 @@ from minik8s.api.validation.mutation_rules import validate_mutating_binding, val
 from minik8s.api.validation.objectmeta import keep_for_status
 from minik8s.api.validation.objectmeta import validate_update as validate_metadata_update
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
+from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
@@ -204,8 +205,6 @@ class MutatingBindingStrategy(AdmissionPolicyBindingStrategy):
 
 
 def _validate_field_ref(text: str, path: str) -> list[FieldError]:
-    from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError  # rarely needed
-
     if not text:
         return [required(path)]
     try:

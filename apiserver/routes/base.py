@@ -14,6 +14,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.handlers.responsewriters import write_document, write_response
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.response import Response, not_allowed, page_not_found
+from minik8s.componentbase import upstream
 
 READ = ["GET", "HEAD"]
 _NO_MATCH: tuple[Match, Scope] = (Match.NONE, {})
@@ -93,8 +94,6 @@ class NotFound:
         self._metrics = context.metrics
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        from minik8s.componentbase import upstream
-
         if limit := upstream.limit_at(scope["path"]):
             scope[REQUEST].warnings.append(limit)
         await write_response(scope[REQUEST], page_not_found(), self._metrics)

@@ -10,6 +10,7 @@ from fastapi import APIRouter, Request, Response
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.discovery.documents import etag
 from minik8s.apiserver.encoding.pieces import PIECE_BYTES
+from minik8s.apiserver.openapi import v2_protobuf
 from minik8s.apiserver.response import page_not_found
 from minik8s.apiserver.routes.base import FilteredRoute, ResponseAdapter, json_document
 from minik8s.apiserver.timeslice import sliced
@@ -51,7 +52,6 @@ def router(context: Context) -> APIRouter:
 
     @routes.get("/openapi/v2")
     async def get_v2(request: Request) -> Response:
-        from minik8s.apiserver.openapi import v2_protobuf
         from minik8s.apiserver.openapi.rendered import V2, V2_PROTOBUF
 
         preferred = request.headers.get("accept", "").split(",")[0].strip()

@@ -21,6 +21,7 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import decode, schema_of_kind
 from minik8s.apimachinery.schema.definitions import Schema
 from minik8s.apiserver.encoding.gojson import KINDS_WITH_RAW_FIELDS, escape_like_go
+from minik8s.apiserver.protobuf.encode import encode_body
 from minik8s.util.preemption import uninterrupted
 
 _METADATA = b'"metadata":{'
@@ -58,8 +59,6 @@ class Codec:
         value = self.encode(obj)
         if len(value) <= _MAX_JSON_BYTES or self._built_in_schema() is None:
             return value
-        from minik8s.apiserver.protobuf.encode import encode_body  # loaded on first use
-
         return encode_body(orjson.loads(value))
 
     def body(self, value: bytes, revision: int) -> bytes:

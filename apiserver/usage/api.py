@@ -17,6 +17,7 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response, not_allowed, not_found_response
 from minik8s.apiserver.timeslice import sliced
 from minik8s.apiserver.usage import metrics
+from minik8s.apiserver.usage.collector import Collector
 from minik8s.util.preemption import checkpointed
 
 if TYPE_CHECKING:
@@ -102,8 +103,6 @@ class ResourceMetricsApi:
 
     async def _collect(self, nodes: Iterable[Object]) -> "dict[str, Pair]":
         if self._collector is None:
-            from minik8s.apiserver.usage.collector import Collector
-
             self._collector = Collector(self._context.kubelets)
         return await self._collector.collect(nodes)
 

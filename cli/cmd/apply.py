@@ -8,10 +8,12 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.patch import PatchError, create
+from minik8s.apimachinery.schema.definitions import schema_of_kind
 from minik8s.cli.cmd import pruning
 from minik8s.cli.cmd.serverside import apply_server_side
 from minik8s.cli.printers import printing
-from minik8s.cli.resource import builder, writer
+from minik8s.cli.resource import builder, patching, writer
 from minik8s.cli.resource.deletion import wait_until_gone
 from minik8s.cli.resource.last_applied import LAST_APPLIED, go_json, with_last_applied
 from minik8s.cli.resource.recorder import recorded
@@ -162,8 +164,6 @@ async def apply_object(session: Session, item: builder.Info, options: ApplyOptio
         if not patch:
             return live, "unchanged"
         if writer.dry_run(options) == "client":
-            from minik8s.cli.resource import patching  # creating objects needs no schemas
-
             return patching.apply(live, patch, content_type), "configured"
         try:
             with _doing(_patching(item, patch)):
@@ -216,9 +216,6 @@ def _warn_of_missing_annotation(item: builder.Info) -> None:
 
 def merge(item: builder.Info, modified: Object, live: Object) -> tuple[Any, str]:
     """Return the three-way patch that turns ``live`` into ``modified``, and its media type."""
-    from minik8s.apimachinery.patch import PatchError, create
-    from minik8s.apimachinery.schema.definitions import schema_of_kind
-
     resource = item.resource
     schema = schema_of_kind(resource.group, resource.version, resource.kind)
     try:

@@ -6,6 +6,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any
 
+from minik8s.cli.cmd.config import Kubeconfig
 from minik8s.cli.cmd.plugin import plugins as plugins
 from minik8s.cli.flags import flags_of, parse
 from minik8s.cli.table import COMMANDS, CONNECTION, find, subcommands_of
@@ -93,8 +94,6 @@ async def _argument_candidates(session: Session, usage: str, options: GlobalOpti
     before_flags = usage.split("--")[0]
     placeholder = next((word for word in ("POD", "NODE", "CONTEXT", "TYPE", "RESOURCE") if word in before_flags), "")
     if placeholder == "CONTEXT":
-        from minik8s.cli.cmd.config import Kubeconfig
-
         return [entry["name"] for entry in Kubeconfig(options).entries("contexts")]
     if placeholder in ("POD", "NODE"):
         return [] if words else await _names(session, f"{placeholder.lower()}s")

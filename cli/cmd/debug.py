@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.patch import PatchError
+from minik8s.apimachinery.patch import PatchError, strategic
+from minik8s.apimachinery.schema.definitions import schema_of_kind
 from minik8s.cli.cmd.exec import attach_or_log
 from minik8s.cli.cmd.run import IMAGE_REFERENCE
 from minik8s.cli.flags import key_values
@@ -268,9 +269,6 @@ def _security_context(current: Object, profile: _Profile) -> Object:
 
 def _customized(container: Object, custom: Object) -> Object:
     """Merge ``--custom`` into a container. Lists such as ``env`` merge by key."""
-    from minik8s.apimachinery.patch import strategic
-    from minik8s.apimachinery.schema.definitions import schema_of_kind
-
     schema = schema_of_kind("", "v1", "Pod")
     assert schema is not None
     patch = {"spec": {"containers": [{**custom, "name": container["name"]}]}}

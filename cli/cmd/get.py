@@ -7,6 +7,8 @@ import re
 import sys
 from typing import TYPE_CHECKING, Any
 
+from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
+from minik8s.cli.describers.writer import age
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests
 from minik8s.cli.util.discovery import ApiResource
@@ -66,8 +68,6 @@ def _params(options: GetOptions, name: str = "") -> dict[str, Any]:
 
 def _client_side_table(listed: dict[str, Any]) -> dict[str, Any]:
     """Build a Table of names and ages on the client, for ``--server-print=false``."""
-    from minik8s.cli.describers.writer import age
-
     objects = listed.get("items", [listed])
     rows = [
         {"cells": [obj["metadata"]["name"], age(obj["metadata"].get("creationTimestamp"))], "object": obj}
@@ -179,7 +179,6 @@ async def _print_tables(
 
 def _sort(rows: list[Any], expression: str, object_of: Any) -> None:
     """Sort rows in place by the value of a JSONPath expression in each row's object."""
-    from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
     from minik8s.cli.printers.sorting import order
 
     try:

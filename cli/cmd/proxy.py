@@ -8,6 +8,7 @@ import os
 import re
 import socket
 from http import HTTPStatus
+from http.server import SimpleHTTPRequestHandler
 from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
@@ -134,7 +135,6 @@ async def _refuse(client: relay.Connection, status: HTTPStatus, reason: str = ""
 
 async def _serve_file(folder: str, prefix: str, head: bytes, client: relay.Connection) -> None:
     """Relay a request to the standard library's file server, which runs in a thread."""
-    from http.server import SimpleHTTPRequestHandler
 
     class Files(SimpleHTTPRequestHandler):
         def translate_path(self, path: str) -> str:

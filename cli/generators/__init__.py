@@ -6,6 +6,7 @@ Field order and empty fields match kubectl's, because users save the output of `
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.util.errors import CliError
 
 
 def new_object(api_version: str, kind: str, name: str, **more: Any) -> Object:
@@ -20,8 +21,6 @@ def int_or_string(text: str) -> int | str:
 
 def labels_of(text: str) -> dict[str, str]:
     """Parse ``a=b,c=d`` into a label map."""
-    from minik8s.cli.util.errors import CliError
-
     labels = {}
     for part in text.split(","):
         key, equals, value = part.partition("=")

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.kustomize.filenames import NAMES
+from minik8s.cli.printers.printing import dump_yaml
 from minik8s.cli.util.errors import CliError, write_error
 from minik8s.cli.util.session import Session
 from minik8s.util.formats import reader
@@ -62,7 +63,6 @@ def build(folder: str) -> list[Object]:
 async def kustomize(session: Session, options: KustomizeOptions) -> int:
     """Build a kustomization, and print it or write it to the file or directory in ``--output``."""
     from minik8s.cli.kustomize import external
-    from minik8s.cli.printers.printing import dump_yaml
 
     if len(options.words) > 1:
         raise CliError(f"specify one path to {NAMES[0]}")

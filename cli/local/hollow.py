@@ -3,6 +3,7 @@
 import argparse
 from collections.abc import Callable
 
+from minik8s.api import hollowbehavior
 from minik8s.cli.flags import OptionalFlags
 
 
@@ -17,8 +18,6 @@ def given(options: object) -> dict[str, str]:
 
 def _checked_by(parse: str) -> Callable[[str], str]:
     def check(text: str) -> str:
-        from minik8s.api import hollowbehavior  # only when such a flag is given
-
         try:
             getattr(hollowbehavior, parse)(text)
         except ValueError as error:

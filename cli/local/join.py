@@ -14,6 +14,7 @@ from minik8s.cli.local.lifecycle import print_columns
 from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
+from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.operations.nodes import membership
 from minik8s.cluster.planning import machine
@@ -58,7 +59,6 @@ def join(argv: list[str]) -> int:
 
 def _join(options: JoinFlags) -> None:
     """Join the cluster at the given address, or resume the node that joined earlier."""
-    from minik8s.cluster.host.networking import overlaps
     from minik8s.cluster.operations.lifecycle import joining
 
     home = Home(options.name)

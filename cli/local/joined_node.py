@@ -5,6 +5,7 @@ There, ``up`` restarts the machine's node, and ``down --leave`` removes it from 
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import math
 import shlex
@@ -15,8 +16,10 @@ from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.local import hollow, up_config
 from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.machines import joinedhost
 from minik8s.cluster.planning import machine
+from minik8s.cluster.processes import boot as systemd
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import failure, origin
@@ -40,14 +43,11 @@ def has_joined(home: Home) -> bool:
 
 def resume(home: Home, progress: Progress, timeout: float, *, boot: bool, dry_run: bool = False) -> int:
     """Start the joined node's processes that are not running. With ``boot``, also start them at every system boot."""
-    from minik8s.cluster.host.networking import overlaps
     from minik8s.cluster.operations.lifecycle import up as starting
 
     starting.up(starting.UpOptions(home.name, timeout=timeout, dry_run=dry_run), progress)
     overlaps.report(Spec.load(home), progress)
     if boot and not dry_run:
-        from minik8s.cluster.processes import boot as systemd
-
         enabled = systemd.enable(home)
         systemd.start(home)
         progress.done(enabled)
@@ -86,8 +86,6 @@ def leave(home: Home, *, purge: bool = False, grace_period: float | None = None)
     is_joined = isinstance(spec.role, Joined)
     if not is_joined and not (purge and may_have_peers):
         return False
-    import asyncio
-
     from minik8s.cluster.operations.lifecycle import joining
     from minik8s.cluster.operations.nodes import membership
 

@@ -8,9 +8,11 @@ import signal
 import sys
 import time
 from typing import TYPE_CHECKING, Any, NoReturn
+from urllib.parse import urlsplit
 
 import orjson
 
+from minik8s.cli.federation import local
 from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.local import hollow, joined_node, sudo, up_config
 from minik8s.cli.root import run
@@ -18,15 +20,18 @@ from minik8s.cli.util.arguments import Reader, parser_for
 from minik8s.cli.util.terminal import aligned, escaped
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
+from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.host.networking.gateway import ingress_url
 from minik8s.cluster.planning.apibalancer import servers_file
 from minik8s.cluster.planning.federation import MARKER
-from minik8s.cluster.processes import control
+from minik8s.cluster.processes import control, environment
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.ownership import stranger_at
 from minik8s.cluster.state import disk, selection
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
 from minik8s.util.formats.sizes import megabytes
 
 if TYPE_CHECKING:
@@ -60,8 +65,6 @@ def up(argv: list[str]) -> int:
 
 def report(error: Exception) -> int:
     """Print a failure without a traceback and return the exit code. With ``MK8S_DEBUG`` set, raise it instead."""
-    from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
-
     if os.environ.get("MK8S_DEBUG"):
         raise error
     if isinstance(error, MalformedConfig):
@@ -133,8 +136,6 @@ def interrupt(*_: object) -> NoReturn:
 
 def _up(options: UpFlags) -> int:
     """Start the cluster, apply the manifests of ``-f``, and print what to do next."""
-    from minik8s.cluster.host.networking import overlaps  # status and down do not need this import
-
     progress = Progress()
     start = up_config.read(options)
     if (home := Home(options.name)).exists():
@@ -173,8 +174,6 @@ def _up(options: UpFlags) -> int:
 
 def _note_changed_environment(home: Home, progress: Progress) -> None:
     """Say how to apply changed variables. ``up`` does not: sudo or another terminal may just lack them."""
-    from minik8s.cluster.processes import environment
-
     if changes := environment.changes(home):
         command = _invocation()
         if sudo.invoking_user() is not None:
@@ -192,16 +191,12 @@ def _is_hub(home: Home) -> bool:
 def update_hub(home: Home) -> None:
     """Bring the federation API of a running cluster up to date, if it is a hub."""
     if _is_hub(home):
-        from minik8s.cli.federation import local
-
         local.update_hub(home)
 
 
 def _purge_warning(home: Home) -> str:
     if not _is_hub(home):
         return ""
-    from minik8s.cli.federation import local
-
     other_servers = servers_file(home)
     hub_lives_on = other_servers.exists() and other_servers.stat().st_size > 0
     return "" if hub_lives_on else local.purge_warning(home)
@@ -245,10 +240,6 @@ def _name_flag(name: str) -> str:
 def _verified_ingress_url(result: Result) -> str:
     if not (url := ingress_url(result.spec, result.home)):
         return ""
-    from urllib.parse import urlsplit
-
-    from minik8s.cluster.providers.ownership import stranger_at
-
     parts = urlsplit(url)
     return "" if stranger_at(result.spec, result.home, parts.hostname or "", parts.port or 80) else url
 

@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.flags import OptionalFlags
 from minik8s.cluster.certs import remote_access
+from minik8s.cluster.planning import listen
 from minik8s.cluster.planning.config.upstreamflag import parse
+from minik8s.cluster.processes import boot
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.variants import Compose
@@ -28,8 +30,6 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
     from minik8s.cluster.operations.lifecycle.up import up
 
     if options.boot:
-        from minik8s.cluster.processes import boot
-
         boot.possible()
     start = up
     if options.config is not None:
@@ -44,8 +44,6 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
         options.name = selection.for_up()
     config = ClusterConfig()
     if options.listen:
-        from minik8s.cluster.planning import listen
-
         config.hosts = listen.names(options.listen)
     if (is_published := OptionalFlags(options).publish_services) is not None:
         config.publish_services = is_published
@@ -81,8 +79,6 @@ def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
     if options.boot and isinstance(result.spec.layout, Compose):
         progress.note("--boot installs no unit: this cluster starts whenever Docker does")
     elif options.boot:
-        from minik8s.cluster.processes import boot
-
         enabled = boot.enable(result.home)
         boot.start(result.home)
         progress.done(enabled)
@@ -90,8 +86,6 @@ def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
 
 def remove_boot_unit(home: Home) -> None:
     """Stop and remove the cluster's boot unit. Stopping it takes the cluster down, so call this last."""
-    from minik8s.cluster.processes import boot
-
     boot.stop(home)
     if boot.disable(home):
         print(f"removed {boot.unit(home)}: cluster {home.name} no longer starts with this machine")

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
+from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.util.errors import CliError
@@ -201,8 +202,6 @@ def _parse_format(output: str) -> _Renderer | list[tuple[str, str]]:
 
 
 def _json_path(kind: str, template: str) -> _Renderer:
-    from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
-
     if "{" not in template and kind != "jsonpath-as-json":
         return lambda value, missing_ok: template  # the whole template is literal text
     try:
@@ -284,7 +283,6 @@ def _column_file(path: str) -> list[tuple[str, str]]:
 
 
 def _custom_columns(spec: list[tuple[str, str]], objects: list[Object], headers: bool) -> None:
-    from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
     from minik8s.cli.printers.gofunctions import shown
 
     cells = []

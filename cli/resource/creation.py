@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.kustomize.generators import digest
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.last_applied import saved
@@ -65,8 +66,6 @@ async def create(session: Session, options: GeneratorFlags, manifest: Object) ->
     if session.options.namespace and names_namespace and manifest["kind"] not in _CLUSTER_SCOPED:
         manifest["metadata"] = {"name": meta["name"], "namespace": session.namespace, **meta}
     if OptionalFlags(options).append_hash:
-        from minik8s.cli.kustomize.generators import digest
-
         manifest["metadata"] = {**manifest["metadata"], "name": f"{meta['name']}-{digest(manifest, meta['name'])}"}
     manifest = saved(recorded(options, manifest), options.save_config)
     if writer.dry_run(options) == "client":  # needs no server, not even for discovery

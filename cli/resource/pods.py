@@ -5,6 +5,7 @@ from typing import Any
 
 from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.selectors import from_label_selector, from_set
 from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.resource.builder import Info, parse_names
 from minik8s.cli.util.errors import CliError
@@ -51,8 +52,6 @@ async def pods_of(session: Session, word: str, *, refusal: str) -> list[Object]:
 
 
 def _selector(item: Info, refusal: str) -> str:
-    from minik8s.apimachinery.selectors import from_label_selector, from_set
-
     selector = (item.obj.get("spec") or {}).get("selector")
     if not isinstance(selector, dict):
         go_type = f"*{item.resource.version}.{item.resource.kind}"

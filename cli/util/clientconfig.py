@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
+from minik8s.apimachinery.release import VERSION
 from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.util.errors import CliError
 from minik8s.kubeclient.config.kubeconfig import Config, ConfigError, server_url
@@ -88,8 +89,6 @@ def _may_exec(options: ConnectionOptions, program: str) -> bool:
 
 async def check_server_version(client: Client) -> None:
     """Raise CliError unless the server has the Kubernetes version that mk8s implements."""
-    from minik8s.apimachinery.release import VERSION
-
     version = (await client.json("GET", "/version"))["gitVersion"]
     if version.partition("+")[0] != VERSION:
         raise CliError(f"server version ({version}) differs from client version ({VERSION})")

@@ -7,10 +7,13 @@ import json
 import os
 import tempfile
 from collections.abc import Iterator
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import target_of
+from minik8s.cluster.state.environment import refusing_kubeconfig
+from minik8s.cluster.state.home import write
 from minik8s.util.host import roots
 
 if TYPE_CHECKING:
@@ -47,12 +50,6 @@ def _target_or_refusal(options: GlobalOptions) -> Target:
     try:
         return target_of(options)
     except CliError as error:
-        from pathlib import Path
-
-        from minik8s.cluster.state.environment import refusing_kubeconfig
-        from minik8s.cluster.state.home import write
-        from minik8s.cluster.state.target import Target
-
         path = Path(roots.current(), ".no-cluster")
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         write(path, refusing_kubeconfig(f"mk8s: {error}"))

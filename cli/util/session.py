@@ -16,11 +16,18 @@ from functools import cached_property, wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.util.clientconfig import REQUEST_LOG_LEVEL, VerboseClient, check_server_version, load_config
+from minik8s.cli.util.discovery import DiscoveryCache
 from minik8s.cli.util.errors import CliError, UsageError, disk_hint, format_api_error
+from minik8s.cli.util.warnings import print_warnings
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import target
+from minik8s.kubeclient.config.kubeconfig import ConfigError, NoKubeconfig
 from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
+from minik8s.kubeclient.rest import ApiError
+from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.util.errors import error_text
+from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.formats.reader import ReadError
 
 if TYPE_CHECKING:
@@ -79,8 +86,6 @@ def kubeconfig_path(options: GlobalOptions) -> str | None:
 
 
 def _load_config(options: ConnectionOptions) -> Config:
-    from minik8s.cli.util.clientconfig import load_config
-
     resolved = target_of(options)
     return load_config(options, resolved.kubeconfig, resolved.context)
 
@@ -108,9 +113,6 @@ class Session:
 
     @cached_property
     def client(self) -> Client:
-        from minik8s.cli.util.clientconfig import REQUEST_LOG_LEVEL, VerboseClient
-        from minik8s.kubeclient.rest import Client
-
         timeout = request_timeout(self.options)
         blocking = not self.concurrent
         kind = VerboseClient if self.options.v >= REQUEST_LOG_LEVEL else Client
@@ -122,9 +124,6 @@ class Session:
 
     @cached_property
     def mapper(self) -> RESTMapper:
-        from minik8s.cli.util.discovery import DiscoveryCache
-        from minik8s.cli.util.restmapper import RESTMapper
-
         folder = os.environ.get("KUBECACHEDIR", "") if "cache-dir" not in self.options.given else self.options.cache_dir
         return RESTMapper(self.client, DiscoveryCache(folder or os.path.expanduser("~/.kube/cache"), self.config))
 
@@ -133,8 +132,6 @@ class Session:
         vars(self).pop("mapper", None)
 
     def _warn(self, header: str) -> None:
-        from minik8s.cli.util.warnings import print_warnings
-
         print_warnings(self.warned, header)
 
     async def close(self) -> None:
@@ -189,8 +186,6 @@ def request_timeout(options: ConnectionOptions) -> float:
     """Return ``--request-timeout`` in seconds. The flag takes a duration or a plain number."""
     if "request-timeout" not in options.given:
         return _DEFAULT_TIMEOUT
-    from minik8s.util.formats.duration import parse_seconds
-
     text = options.request_timeout
     try:
         return (float(text) if text.isdigit() else parse_seconds(text)) or _NO_TIMEOUT
@@ -219,8 +214,6 @@ def execute(command: Command, options: ConnectionOptions) -> int:
         gc.enable()  # a command such as `get --watch` may run for days
         try:
             if OptionalFlags(options).match_server_version and not OptionalFlags(options).local:
-                from minik8s.cli.util.clientconfig import check_server_version
-
                 await check_server_version(session.client)
             code = await command(session, options)
             if session.warned and options.warnings_as_errors:
@@ -245,10 +238,6 @@ def execute(command: Command, options: ConnectionOptions) -> int:
 
 def format_error(error: Exception, options: ConnectionOptions) -> str:
     """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
-    from minik8s.kubeclient.config.kubeconfig import ConfigError, NoKubeconfig
-    from minik8s.kubeclient.rest import ApiError
-    from minik8s.kubeclient.transport.wire import TransportError
-
     if isinstance(error, ApiError) and error.code == 401:
         from minik8s.cluster.certs import validity
 

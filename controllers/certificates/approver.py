@@ -5,6 +5,7 @@ import re
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
+from minik8s.controllers.certificates import requests as csr
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import Informer, ResourceClient
 
@@ -39,8 +40,6 @@ class CSRApprovingController(BaseController):
         if request is None or (request.get("status") or {}).get("certificate"):
             return
         # Imported late: cryptography costs 10 MB, and most clusters see no request.
-        from minik8s.controllers.certificates import requests as csr
-
         if csr.condition(request, "Approved") or csr.condition(request, "Denied"):
             return
         x509_request = csr.parse(request)

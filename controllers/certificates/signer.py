@@ -7,6 +7,7 @@ import datetime
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta
+from minik8s.controllers.certificates import requests as csr
 from minik8s.controllers.loop import BaseController, Context
 
 if TYPE_CHECKING:
@@ -29,8 +30,6 @@ class CSRSigningController(BaseController):
         if request is None or (request.get("status") or {}).get("certificate"):
             return
         # Imported late: cryptography costs 10 MB, and most clusters see no request.
-        from minik8s.controllers.certificates import requests as csr
-
         signer = request["spec"]["signerName"]
         usages = request["spec"].get("usages") or []
         if signer not in csr.SIGNERS or not csr.condition(request, "Approved") or csr.condition(request, "Failed"):
@@ -53,8 +52,6 @@ class CSRSigningController(BaseController):
 
     def _load_authority(self) -> "CertificateAuthority":
         if self._authority is None:
-            from minik8s.controllers.certificates.authority import CertificateAuthority
-
             options = self.context.options
             self._authority = CertificateAuthority.load(
                 options.cluster_signing_cert_file, options.cluster_signing_key_file, options.cluster_signing_duration

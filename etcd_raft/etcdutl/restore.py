@@ -23,6 +23,7 @@ from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.mvcc.errors import StoreError
 from minik8s.etcd_raft.raft.messages import Snapshot
 from minik8s.etcd_raft.server.apply import State
+from minik8s.etcd_raft.server.config import parse_cluster
 from minik8s.etcd_raft.server.membership import member_id
 from minik8s.etcd_raft.wal import WAL
 from minik8s.util.host import system
@@ -202,8 +203,6 @@ def _format_size(size: int) -> str:
 
 def restore(flags: argparse.Namespace) -> None:
     """Create a member's data directory from a snapshot, as the ``restore`` command's flags say."""
-    from minik8s.etcd_raft.server.config import parse_cluster
-
     if bool(flags.bump_revision) != flags.mark_compacted or flags.bump_revision < 0:
         raise RestoreError("--mark-compacted required if --bump-revision > 0, and is invalid without it")
     data_dir: Path = flags.data_dir or Path(f"{flags.name}.etcd")

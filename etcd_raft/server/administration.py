@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import hashlib
 import random
 import re
 import time
@@ -9,6 +10,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 from minik8s.etcd_raft import bulkio
+from minik8s.etcd_raft.etcdutl.snapshots import export
 from minik8s.etcd_raft.histogram import Histogram
 from minik8s.etcd_raft.mvcc import errors
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
@@ -212,10 +214,6 @@ class Maintenance(Services):
 
     async def snapshot(self) -> AsyncIterator[bytes]:
         """Stream a snapshot in etcd's file format in chunks, followed by its SHA-256."""
-        import hashlib
-
-        from minik8s.etcd_raft.etcdutl.snapshots import export  # rarely needed
-
         started = time.monotonic()
         copy = self.member.folder / "snap" / f"saved-{random.getrandbits(32):08x}.tmp"
         path = copy.with_suffix(".bbolt.tmp")

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
+from minik8s.util.formats import reader
 from minik8s.util.formats.duration import SECOND, parse_nanoseconds
 from minik8s.util.strconv import parse_bool
 
@@ -292,8 +293,6 @@ def _from_environment(
 
 def _from_file(path: Path) -> list[str]:
     """Convert a YAML config file to command-line arguments."""
-    from minik8s.util.formats import reader  # rarely needed
-
     try:
         content = reader.load_file(path)
     except reader.ReadError as error:

@@ -11,6 +11,7 @@ import binascii
 import json
 import re
 from collections.abc import Awaitable, Callable, Coroutine
+from http import HTTPStatus
 from typing import Any
 
 from google.protobuf.descriptor import EnumDescriptor, FieldDescriptor, MethodDescriptor
@@ -263,8 +264,6 @@ async def _refuse(exchange: Exchange, code: str, text: str) -> None:
 
 
 def _phrase(status: int) -> str:
-    from http import HTTPStatus
-
     return HTTPStatus(status).phrase
 
 

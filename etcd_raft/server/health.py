@@ -13,6 +13,7 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.server import metrics
 from minik8s.etcd_raft.server.config import API_VERSION, VERSION, ServerConfig, address
 from minik8s.etcd_raft.server.endpoints import Api
+from minik8s.etcd_raft.server.gateway import Gateway
 from minik8s.etcd_raft.server.web import JSON, TEXT, Exchange, WebServer
 from minik8s.etcd_raft.tlsinfo import server_context
 
@@ -56,8 +57,6 @@ class HealthServer:
     async def _serve_client(self, exchange: Exchange) -> None:
         if self._api.member.config.grpc_gateway and exchange.path.startswith(("/v3/", "/v3beta/")):
             if self._gateway is None:
-                from minik8s.etcd_raft.server.gateway import Gateway  # rarely needed
-
                 self._gateway = Gateway(self._api)
             await self._gateway.serve(exchange)
         else:

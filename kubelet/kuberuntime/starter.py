@@ -30,6 +30,7 @@ from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.volumes import handover
 from minik8s.kubelet.volumes.ownership import has_one_id
 from minik8s.util.formats.duration import format_seconds
 from minik8s.util.world import current_world
@@ -155,8 +156,6 @@ class ContainerStarter:
         if self._layout.on_disk and (started := self._cache.container(container_id)):
             loglinks.add(self._layout, started)  # the link in /var/log/containers, for log collectors
             if started.user and has_one_id():
-                from minik8s.kubelet.volumes import handover  # only without subordinate ids
-
                 handover.record(self._layout, pod, name, config.mounts, started.user)
         record_event("Normal", "Started", "Container started")
         await self._run_post_start_hook(pod, container, container_id, record_event, interruptible)

@@ -10,7 +10,7 @@ import orjson
 
 from minik8s.apimachinery.addresses import address as parsed
 from minik8s.kubelet.criapi import PortMapping
-from minik8s.kubelet.network import iptables, restoration, sysctl
+from minik8s.kubelet.network import iptables, nftables, restoration, sysctl
 from minik8s.util.host import statefile
 from minik8s.util.linux.conntrack import Conntrack
 from minik8s.util.linux.rtnetlink import Rtnetlink
@@ -125,8 +125,6 @@ class HostPorts:
 
     async def write(self) -> None:
         """Replace the node's hostPort rules with those of all mappings, using nftables if iptables does not work."""
-        from minik8s.kubelet.network import nftables  # most nodes have no hostPort
-
         is_first = not self._hooked
         if not await iptables.attempt(self._write_with_iptables):
             for version, mappings in self._by_version().items():

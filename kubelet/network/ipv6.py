@@ -10,7 +10,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Interface, IPv6
 from typing import ClassVar
 
 from minik8s.kubelet.criapi import RuntimeServiceError
-from minik8s.kubelet.network import iptables, sysctl
+from minik8s.kubelet.network import iptables, nftables, sysctl
 from minik8s.util.linux.rtnetlink import Address, Link, Route, Rtnetlink
 
 _DEFAULT_ROUTE = IPv6Network("::/0")
@@ -67,8 +67,6 @@ class IPv6Addresses:
         netlink.add_address(bridge.index, gateway)
         try:
             if not await iptables.attempt(self._drop_spoofed_packets):
-                from minik8s.kubelet.network import nftables
-
                 nftables.drop_spoofed_packets(PODS.replace("+", "*"))
         except iptables.IptablesError as error:
             raise RuntimeServiceError(f"pod network: {error}") from error

@@ -1,6 +1,6 @@
 """Masquerades pod traffic that leaves the cluster; pod-to-pod traffic keeps its source address."""
 
-from minik8s.kubelet.network import iptables, restoration
+from minik8s.kubelet.network import iptables, nftables, restoration
 
 CHAIN = "MK8S-MASQ"
 
@@ -33,8 +33,6 @@ class Masquerade:
         if desired == self._written:
             return
         if not await iptables.attempt(lambda: self._write(desired)):
-            from minik8s.kubelet.network import nftables
-
             nftables.masquerade(pod_cidr, exempt)
         self._written = desired
 

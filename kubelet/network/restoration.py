@@ -4,7 +4,7 @@ import asyncio
 import weakref
 from typing import TYPE_CHECKING, Protocol
 
-from minik8s.util.linux import netns
+from minik8s.util.linux import netns, rulewatch
 
 if TYPE_CHECKING:
     from minik8s.util.linux.rulewatch import Changes
@@ -28,8 +28,6 @@ class Canary:
         has_own_namespace = netns.machine_network() is not None  # which no firewall touches
         if has_own_namespace:
             return False
-        from minik8s.util.linux import rulewatch
-
         self._changes = self._changes or rulewatch.Changes()
         if self._changes.occurred():
             self._was_lost = not (

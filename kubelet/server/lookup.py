@@ -5,6 +5,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
 from minik8s.apimachinery import v1
+from minik8s.componentbase import upstream
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.server.host import Host
@@ -41,7 +42,5 @@ def running_container(kubelet: Host, pod: v1.Pod, name: str) -> str:
 
 async def not_found(request: Request, error: HTTPException) -> Response:
     """Answer 404, naming the limit behind it. kubectl shows only the ``Warning`` header, and curl only the body."""
-    from minik8s.componentbase import upstream
-
     limit = upstream.limit_at(request.scope["path"])
     return PlainTextResponse(limit or error.detail, 404, {"Warning": f'299 - "{limit}"'} if limit else None)

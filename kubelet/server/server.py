@@ -23,7 +23,7 @@ from minik8s.componentbase.serving.connection import listen
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.kubelet.container.spec import container_statuses
 from minik8s.kubelet.criapi import ContainerState
-from minik8s.kubelet.server import connection, localvolumes, nodelogs, stats, streams
+from minik8s.kubelet.server import connection, localvolumes, nodelogs, sockets, stats, streams
 from minik8s.kubelet.server.auth import AuthFilter, Denied
 from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.images import ArchiveLoader
@@ -167,8 +167,6 @@ class KubeletServer:
         return _json({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": items})
 
     async def _sockets(self, request: Request) -> Response:
-        from minik8s.kubelet.server import sockets
-
         return await sockets.answer(self._kubelet, request)
 
     async def _image_archive(self, request: Request) -> Response:

@@ -20,6 +20,7 @@ from minik8s.kubelet.criapi import ContainerState, RuntimeServiceError
 from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.stats import sample
+from minik8s.kubelet.stats.exposition import kubelet_metrics, operation_metrics, volume_metrics
 from minik8s.kubelet.stats.summary import Running, log_bytes
 from minik8s.kubelet.stats.summary import summary as build_summary
 from minik8s.util.ratesampler import RateSampler
@@ -55,8 +56,6 @@ def cadvisor_metrics(kubelet: "Host") -> Handler:
 
     @functools.cache
     def collector() -> "Collector":
-        from minik8s.kubelet.stats.cadvisor import Collector
-
         return Collector(kubelet.runtime, kubelet.layout.root, kubelet.machine)
 
     async def handler(request: Request) -> Response:
@@ -85,13 +84,9 @@ def metrics(kubelet: "Host") -> Handler:
 
     @functools.cache
     def cache() -> "FsStatsCache":
-        from minik8s.kubelet.stats.filesystems import FsStatsCache
-
         return FsStatsCache(inodes=True)
 
     async def handler(request: Request) -> Response:
-        from minik8s.kubelet.stats.exposition import kubelet_metrics, operation_metrics, volume_metrics
-
         claims = _mounted_claims(kubelet)
         stats = await cache().get(claims.values())
         volumes = volume_metrics({claim: stats[path] for claim, path in claims.items() if path in stats})

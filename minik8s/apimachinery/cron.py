@@ -7,6 +7,7 @@ A schedule is five fields (minute, hour, day of month, month, day of week), a de
 import re
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from typing import NamedTuple
+from zoneinfo import ZoneInfo
 
 from minik8s.apimachinery.errors import quote
 from minik8s.componentbase.flags import duration
@@ -64,8 +65,6 @@ def load_zone(name: str) -> tzinfo:
     """Load a time zone by name. Raises ScheduleError if it is unknown."""
     if name in ("", "UTC", "Local"):
         return UTC
-    from zoneinfo import ZoneInfo  # rarely needed
-
     try:
         return ZoneInfo(name)
     except (KeyError, ValueError, OSError, TypeError, RecursionError):  # the last two: from importing out of tzdata

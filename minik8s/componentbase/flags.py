@@ -22,6 +22,8 @@ from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Literal, TypeVar
 
+from minik8s.componentbase import upstream
+from minik8s.util.formats import reader
 from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.strconv import parse_bool
 
@@ -143,8 +145,6 @@ def _parse_arguments(parser: argparse.ArgumentParser, argv: Sequence[str] | None
     values, others = parser.parse_known_args(argv)
     if not others:
         return vars(values)
-    from minik8s.componentbase import upstream
-
     table = upstream.unimplemented_flags(parser.prog)
     other_parser = argparse.ArgumentParser(prog=parser.prog, usage=argparse.SUPPRESS, allow_abbrev=False)
     for name in table:
@@ -159,8 +159,6 @@ def _parse_arguments(parser: argparse.ArgumentParser, argv: Sequence[str] | None
 
 
 def _is_upstream_flag(program: str, name: str) -> bool:
-    from minik8s.componentbase import upstream
-
     return name in upstream.unimplemented_flags(program)
 
 
@@ -224,8 +222,6 @@ def _check_number(name: str, value: Any, metadata: Mapping[str, Any]) -> None:
 
 def _from_file(path: str, program: str, fields: Mapping[str, Any], kinds: Mapping[str, Configured]) -> list[str]:
     """Read a ``--config`` file and return it as command-line arguments."""
-    from minik8s.util.formats import reader
-
     with open(path, "rb") as file:
         document = reader.load(reader.read_stream(file, path), path)
     if not isinstance(document, dict):

@@ -12,8 +12,9 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs
 
-from minik8s.componentbase import liveness
+from minik8s.componentbase import liveness, upstream
 from minik8s.componentbase.options import Serving
+from minik8s.componentbase.serving.connection import Server, listen, secure
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.util.world import current_world
 
@@ -111,8 +112,6 @@ class HealthServer:
             return 200, self._slis.render(), MEDIA_TYPE
         if path in self._texts:
             return 200, self._texts[path], _PLAIN_TEXT
-        from minik8s.componentbase import upstream
-
         return 404, upstream.limit_at(path) or "Not Found", _PLAIN_TEXT
 
     async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
@@ -132,8 +131,6 @@ class HealthServer:
         """
         import uvicorn
 
-        from minik8s.componentbase.serving.connection import Server, listen
-
         config = uvicorn.Config(
             self,
             log_config=None,
@@ -149,8 +146,6 @@ class HealthServer:
         self._task = asyncio.create_task(server.serve(sockets=[listener]), name="health")
 
     def _secure(self, config: "uvicorn.Config") -> None:
-        from minik8s.componentbase.serving.connection import secure
-
         secure(config, *self._tls)
 
     async def stop(self) -> None:

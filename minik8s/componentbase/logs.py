@@ -8,6 +8,7 @@ import logging
 import sys
 import time
 from collections import Counter, defaultdict
+from socket import gaierror
 from typing import TYPE_CHECKING, Any
 
 from minik8s.util.tokenbucket import TokenBucket
@@ -67,8 +68,6 @@ def log_unless_disconnected(loop: "asyncio.AbstractEventLoop", context: dict[str
     cancelled, uvloop leaves the error in the handshake's future, and reports that nobody has retrieved it. It does
     the same if the attempt is cancelled while it resolves a name, and that then fails.
     """
-    from socket import gaierror  # a short command imports this module, and may need no socket
-
     error = context.get("exception")
     wrote_to_closed_socket = isinstance(error, RuntimeError) and str(error).endswith("the handler is closed")
     is_plain_future = "future" in context and not hasattr(context["future"], "get_coro")  # a task has that method

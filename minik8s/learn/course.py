@@ -20,6 +20,8 @@ from typing import TYPE_CHECKING
 from pydantic import BaseModel
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import kubeconfig
+from minik8s.cluster.operations import faults
 from minik8s.cluster.operations.health import stalecode
 from minik8s.cluster.operations.lifecycle import up
 from minik8s.cluster.operations.lifecycle.down import take_down
@@ -30,6 +32,7 @@ from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES, naming
 from minik8s.cluster.state.home import Home, clusters, flock
 from minik8s.cluster.state.spec import Spec
 from minik8s.images import layout
+from minik8s.kubeclient import ApiError, TransportError
 from minik8s.learn import CourseError, Verdict
 from minik8s.learn.exercise import BUILT_IN, Exercise, find
 from minik8s.util.host import installation, statefile, system, trees
@@ -238,8 +241,6 @@ class Course:
 
     @property
     def is_running(self) -> bool:
-        from minik8s.cluster.operations import faults
-
         return self.home.exists() and faults.is_running(self.home)
 
     @property
@@ -310,9 +311,6 @@ class Course:
 
     def _reuse_cluster(self) -> bool:
         """Reset the running cluster. Return False if there is none, or if the learner has left it beyond that."""
-        from minik8s.cluster.certs import kubeconfig
-        from minik8s.kubeclient import ApiError, TransportError
-
         record = self.record()
         if not (record.is_reusable and self.is_running and record.settings == self._settings()):
             return False

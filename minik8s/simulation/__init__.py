@@ -16,6 +16,7 @@ Read the code in this order:
 :mod:`.raft` stands apart: it simulates only Raft's state machine, which takes milliseconds for a seed.
 """
 
+import importlib
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -27,8 +28,6 @@ _MODULES = {"SimulatedCluster": "cluster", "Violation": "errors"}
 
 def __getattr__(name: str) -> Any:
     """Import the public names lazily, because pytest imports this package in every run."""
-    import importlib
-
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return getattr(importlib.import_module(f"{__name__}.{_MODULES[name]}"), name)

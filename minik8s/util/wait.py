@@ -6,6 +6,7 @@ Times are in seconds, and a ``timeout`` of None never expires. The caller says w
         raise ClusterError(f"{path} was not created")
 """
 
+import logging
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -145,8 +146,6 @@ async def cancel(*tasks: "asyncio.Future[Any]") -> bool:
         await cancel(*tasks)
         raise
     for task in pending:
-        import logging
-
         logging.getLogger(__name__).warning("not ended %g s after its cancellation: %r", CANCEL_TIMEOUT, task)
         task.cancel()
     return not pending

@@ -9,6 +9,8 @@ from minik8s.api.policies.gate import TIMEOUT, announce_proxy
 from minik8s.kubeclient import Client
 from minik8s.kubeclient.informer import Informer, without_managed_fields
 from minik8s.proxy.policies import backends
+from minik8s.proxy.policies.dns import ClusterDns
+from minik8s.proxy.policies.enforcer import Enforcer, run
 from minik8s.proxy.policies.gate import Gate
 from minik8s.proxy.program import ProgramError
 
@@ -54,9 +56,6 @@ async def enforce(
             if not existed_at_start:
                 await remove_stale_rules(families)
                 await has_policy.wait()
-            from minik8s.proxy.policies.dns import ClusterDns
-            from minik8s.proxy.policies.enforcer import Enforcer, run
-
             dns = ClusterDns(cluster_dns, pod_cidr) if cluster_dns else None
             enforcers = []
             for family in families:

@@ -10,7 +10,9 @@ from typing import NamedTuple
 from minik8s.proxy.iptables import chains
 from minik8s.proxy.iptables.commands import Iptables
 from minik8s.proxy.policies.interface import Backend
+from minik8s.proxy.policies.iptables import IptablesBackend
 from minik8s.proxy.policies.kernel import NFT_TABLE, has_iptables, nft_rules
+from minik8s.proxy.policies.nftables import NftablesBackend
 
 log = logging.getLogger(__name__)
 
@@ -36,14 +38,10 @@ async def _has_nftables_rules(family: int) -> bool:
 
 
 def _create_iptables(family: int) -> Backend:
-    from minik8s.proxy.policies.iptables import IptablesBackend
-
     return IptablesBackend(family)
 
 
 def _create_nftables(family: int) -> Backend:
-    from minik8s.proxy.policies.nftables import NftablesBackend
-
     return NftablesBackend(family)
 
 

@@ -220,8 +220,6 @@ class Connections:
 
     @property
     def timeouts(self) -> "Timeouts":
-        from minik8s.proxy.published.timeouts import Timeouts
-
         assert self.conntrack
         self._timeouts = self._timeouts or Timeouts(self.conntrack)
         return self._timeouts

@@ -12,10 +12,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from minik8s.apimachinery import errors
+from minik8s.apimachinery.cel import EvaluationError
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import new_uid
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.admission.chain import Attributes
+from minik8s.apiserver.admission.expressions import values_of
 from minik8s.apiserver.admission.reinvocation import reinvocation_context
 from minik8s.apiserver.admission.webhooks import audit_annotations, review
 from minik8s.apiserver.admission.webhooks.hooks import Hook
@@ -104,9 +106,6 @@ class WebhookDispatcher:
         row = await hook.criteria.match(attributes, rows, self._labels_of)
         if row is None or hook.conditions is None:
             return row
-        from minik8s.apimachinery.cel import EvaluationError
-        from minik8s.apiserver.admission.expressions import values_of
-
         obj, old = await versioned_objects(self._context, row, attributes)
         conditions = hook.conditions
         authorizer = self._context.authorizer

@@ -6,6 +6,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.configuration import Configuration
 from minik8s.apiserver.admission.matching import is_exempt
+from minik8s.apiserver.admission.webhooks.hooks import Hook, read
 from minik8s.apiserver.context import Context
 
 if TYPE_CHECKING:
@@ -35,8 +36,6 @@ class _Webhooks(Plugin):
         if not configurations:
             return None
         from minik8s.apiserver.admission.webhooks.dispatcher import WebhookDispatcher
-        from minik8s.apiserver.admission.webhooks.hooks import Hook, read
-        from minik8s.apiserver.webhooks.client import WebhookClient
 
         hooks: list[Hook] = []
         for configuration in configurations:  # in the order of their names

@@ -17,6 +17,7 @@ from minik8s.apimachinery.schema import Schema, decode_object, schema_of_kind
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
+from minik8s.apiserver.handlers.apply import read_configuration
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.patch import applies, read_patch
 from minik8s.apiserver.handlers.update import admitted_update, check_name, check_uid
@@ -78,8 +79,6 @@ async def patch(request: Request, endpoint: Endpoint, context: Context) -> Respo
 
 
 async def _apply(request: Request, endpoint: Endpoint, context: Context) -> Response:
-    from minik8s.apiserver.handlers.apply import read_configuration
-
     options = decode.options(request, applying=True)
     config = await read_configuration(request, options)
 

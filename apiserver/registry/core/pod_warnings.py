@@ -13,6 +13,7 @@ from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.core.node_labels import DEPRECATIONS, selector_warnings, term_warnings
 from minik8s.apiserver.registry.core.volume_warnings import fractional_byte_warnings, volume_warnings
+from minik8s.componentbase import upstream
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
@@ -37,8 +38,6 @@ def pod_warnings(spec: Object, path: str) -> list[str]:
     for check in (_placement_warnings, _volume_warnings, _list_warnings, _container_warnings, _port_warnings):
         warnings += islice(check(spec, path), _MAX_WARNINGS)
     for field, gate in _missing_features(spec):
-        from minik8s.componentbase import upstream
-
         warnings.append(f"{path}.{field}: {upstream.limit(gate)}")
     for name in ("memory", "ephemeral-storage") if "overhead" in spec else ():
         warnings += fractional_byte_warnings(spec["overhead"], name, f"{path}.overhead")

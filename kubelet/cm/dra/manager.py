@@ -43,9 +43,6 @@ class DRAManager:
 
     @cached_property
     def _claims(self) -> "PreparedClaims":
-        from minik8s.kubelet.cm.dra.claiminfo import PreparedClaims
-        from minik8s.kubelet.cm.dra.drivers import DeviceDrivers
-
         drivers = DeviceDrivers(self._client, self._host, self._node, self._on_registered)
         claims = PreparedClaims(self._client, self._layout.root, drivers)
         if self._idle:

@@ -16,6 +16,8 @@ engine, except for pods with pod-level or process limits (:mod:`.podcgroups`).
 
 from typing import TYPE_CHECKING
 
+from minik8s.kubelet.cri.native.places import cluster_directories
+
 if TYPE_CHECKING:
     from minik8s.kubelet.cri.docker.images import DockerImages
     from minik8s.kubelet.cri.docker.runtime import DockerRuntime
@@ -38,7 +40,6 @@ def open_docker(
     from minik8s.kubelet.cri.docker.engine import Engine
     from minik8s.kubelet.cri.docker.images import DockerImages
     from minik8s.kubelet.cri.docker.runtime import DockerRuntime
-    from minik8s.kubelet.cri.native.places import cluster_directories
 
     engine = Engine(endpoint)
     images = DockerImages(engine)

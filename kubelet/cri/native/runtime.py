@@ -10,12 +10,13 @@ from pathlib import Path
 
 from minik8s.images import imagecache
 from minik8s.kubelet import criapi
-from minik8s.kubelet.cri import apparmor, privileges
+from minik8s.kubelet.cri import apparmor, cdi, privileges
 from minik8s.kubelet.cri.execsync import finish
 from minik8s.kubelet.cri.native import spec
 from minik8s.kubelet.cri.native.cgroups import describe_missing, detect, detect_delegated
 from minik8s.kubelet.cri.native.containers import Containers
 from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
+from minik8s.kubelet.cri.native.imagestore import cache
 from minik8s.kubelet.cri.native.imagestore.store import LOSS, ImageStore
 from minik8s.kubelet.cri.native.node import NodeState
 from minik8s.kubelet.cri.native.places import default_store
@@ -138,8 +139,6 @@ class NativeRuntime:
 
     async def free_unneeded_layers(self, free: int | None) -> int:
         """See :class:`kubelet.images.gc.SharedLayers`."""
-        from minik8s.kubelet.cri.native.imagestore import cache
-
         try:
             return await asyncio.to_thread(cache.free_disk, Path(self._node.state_dir), free)
         except (OSError, imagecache.CacheError) as error:
@@ -210,8 +209,6 @@ class NativeRuntime:
         if apparmor.names_profile(config.security):
             raise apparmor.refusal(config.security, "the native runtime applies no profile")
         if config.cdi_devices:  # most nodes have none
-            from minik8s.kubelet.cri import cdi
-
             config = cdi.inject(config)
         return await self._containers.create(pod_sandbox_id, config)
 

@@ -14,6 +14,8 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from minik8s.kubelet.cri.native.places import cgroup_key, cluster_directories
+
 if TYPE_CHECKING:
     from minik8s.kubelet.cri.remote.images import RemoteImages
     from minik8s.kubelet.cri.remote.runtime import RemoteRuntime
@@ -29,7 +31,6 @@ def open_remote(
     hide: tuple[str, ...] = (),
 ) -> "tuple[RemoteRuntime, RemoteImages]":
     """Create the runtime and image services of a CRI server. See :func:`kubelet.cri.connect` for the arguments."""
-    from minik8s.kubelet.cri.native.places import cgroup_key, cluster_directories
     from minik8s.kubelet.cri.remote.connection import Connection
     from minik8s.kubelet.cri.remote.images import RemoteImages
     from minik8s.kubelet.cri.remote.runtime import RemoteRuntime

@@ -16,6 +16,7 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import OWN_KUBECONFIG, Home, write
 from minik8s.cluster.state.spec import Spec
+from minik8s.kubeclient.config import kubeconfigfile
 from minik8s.util.host import statefile, userfile
 
 if TYPE_CHECKING:
@@ -102,8 +103,6 @@ def update(path: Path, content: dict[str, Any], former_name: str = "") -> None:
     if not os.path.lexists(path):
         save(path, content)
         return
-    from minik8s.kubeclient.config import kubeconfigfile
-
     with userfile.locked(path):
         try:
             document = kubeconfigfile.read(str(path)) if path.exists() else {}
@@ -318,8 +317,6 @@ def _editing(*paths: Path) -> Iterator[None]:
 
 
 def _read(path: Path) -> dict[str, Any]:
-    from minik8s.kubeclient.config import kubeconfigfile
-
     if not path.exists():
         return {"apiVersion": "v1", "kind": "Config", "preferences": {}}
     try:

@@ -19,6 +19,7 @@ from typing import Any
 import orjson
 
 from minik8s.cluster import ClusterError
+from minik8s.kubeclient.transport.blocking import SocketResponse
 from minik8s.net.httprequest import encode_head
 
 DEFAULT = "unix:///var/run/docker.sock"
@@ -116,8 +117,6 @@ def check(explicit: str = "") -> None:
 
 def _get(endpoint: str, path: str) -> dict[str, Any]:
     """Send a GET to the engine's API, and return the JSON object of its response."""
-    from minik8s.kubeclient.transport.blocking import SocketResponse  # it loads ssl, which most importers do not need
-
     try:
         with socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(_TIMEOUT_SECONDS)

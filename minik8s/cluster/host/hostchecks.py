@@ -30,14 +30,14 @@ from minik8s.cluster.host.findings import RESTART, UNKNOWN, has_flag
 from minik8s.cluster.host.findings import Finding as Finding
 from minik8s.cluster.host.findings import Host as Host
 from minik8s.cluster.host.firewall import openings
-from minik8s.cluster.host.networking import network
+from minik8s.cluster.host.networking import network, rootless
 from minik8s.cluster.host.remedies import Command
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import disk
 from minik8s.cluster.state import home as homes
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, Rootless
-from minik8s.net import resolvconf
+from minik8s.net import httpproxy, resolvconf
 from minik8s.util import optional
 from minik8s.util.host import diskspace, system
 from minik8s.util.linux import inotify, mounts, nfttrial, xtables
@@ -164,8 +164,6 @@ def _adding_to_path(program: str) -> str:
 
 
 def _subordinate_ids(host: Host) -> Finding | None:
-    from minik8s.cluster.host.networking import rootless
-
     if other_users():  # in the cluster's namespace, which has them
         return None
     lost = "a container has one user only, so images that chown or switch users (nginx, postgres, redis) fail"
@@ -372,8 +370,6 @@ def _has_proxy(host: Host) -> bool:
 
 
 def _proxy(host: Host) -> Finding | None:
-    from minik8s.net import httpproxy  # up does not need this import
-
     lost = "images cannot be pulled through it"
     try:
         proxy = httpproxy.proxy_for("https", "any.invalid")

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host.networking import rootless
 from minik8s.cluster.state.home import Home
 from minik8s.images import imagecache
 from minik8s.util.host import diskspace, programs, trees
@@ -81,8 +82,6 @@ def _can_share_layers(directory: Path) -> bool:
 
 def _try_as_node(directory: Path, *, is_rootless: bool) -> str:
     """Run the trial with the user ids that a node has."""
-    from minik8s.cluster.host.networking import rootless  # root's ordinary up does not need this import
-
     scratch = Path(tempfile.mkdtemp(prefix=".mk8s-check-", dir=directory))
     try:
         return rootless.inside(Home("trial", scratch), lambda: _try(scratch)) if is_rootless else _try(scratch)

@@ -21,6 +21,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from minik8s.api import bootstraptokens as tokens
 from minik8s.cluster import ClusterError
+from minik8s.net.tls import servercerts
+from minik8s.net.x509 import paths
 from minik8s.util.errors import error_text
 
 _PATH = f"/api/v1/namespaces/{tokens.INFO_NAMESPACE}/configmaps/{tokens.INFO}"
@@ -63,9 +65,6 @@ def find(server: str, token: str, pins: Iterable[str]) -> bytes:
 
 def _pinned_context(server: str, pinned: set[str]) -> ssl.SSLContext | None:
     """Return a context that trusts only the pinned CAs among the server's certificates, or None if it sends none."""
-    from minik8s.net.tls import servercerts
-    from minik8s.net.x509 import paths
-
     url = urlsplit(server)
     try:
         with (

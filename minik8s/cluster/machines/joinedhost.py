@@ -17,6 +17,7 @@ from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import API_BALANCER, Spec
 from minik8s.kubeclient import Client, Config
+from minik8s.kubeclient.config import kubeconfigfile
 from minik8s.util import wait
 from minik8s.util.host import programs, statefile
 
@@ -131,8 +132,6 @@ def repair_credentials(spec: Spec, home: Home) -> None:
 
 
 def _is_readable(kubeconfig: Path) -> bool:
-    from minik8s.kubeclient.config import kubeconfigfile
-
     try:
         return bool(kubeconfigfile.read(str(kubeconfig)).get("users"))
     except kubeconfigfile.ConfigError:

@@ -2,17 +2,16 @@
 
 import sys
 
+from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.images import imagecache
+from minik8s.util.host import programs
 
 
 def run_if_needed(progress: Progress) -> None:
     """Check and move such layers. Call in the cluster's user namespace. One that cannot be moved stays usable."""
     if not imagecache.needs_migration():
         return
-    from minik8s.cluster.processes import control
-    from minik8s.util.host import programs
-
     progress.note(f"checking the pulled layers in {imagecache.location()}")
     command = [sys.executable, "-P", "-m", "minik8s.kubelet.cri.native.imagestore.cachecommand", "migrate"]
     result = programs.run(command, env=control.environment(), timeout=None)

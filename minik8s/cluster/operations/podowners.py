@@ -4,6 +4,7 @@ import contextlib
 from collections.abc import Callable
 from typing import TypeVar
 
+from minik8s.cluster.host.networking import rootless
 from minik8s.cluster.state.home import Home
 from minik8s.util.host import system
 from minik8s.util.linux.privileges import has_root
@@ -17,8 +18,6 @@ def with_pod_owners(home: Home, work: Callable[[], _T], *, is_rootless: bool | N
     ``is_rootless`` is None if the cluster's spec is not at hand. ``member`` is as for ``rootless.inside``.
     """
     if is_rootless is not False and system.LINUX and (is_rootless or not has_root()):
-        from minik8s.cluster.host.networking import rootless
-
         with contextlib.suppress(rootless.RootlessUnavailable):
             return rootless.inside(home, work, member=member)
     return work()

@@ -15,6 +15,7 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import Home
+from minik8s.util.formats import reader
 from minik8s.util.host import statefile
 
 FOLDER = "flag-files"
@@ -126,8 +127,6 @@ def _add(bundle: Bundle, path: Path, fields: _Fields) -> str:
 
 
 def _parsed(content: bytes) -> Any:
-    from minik8s.util.formats import reader  # few clusters have such a file
-
     try:
         return reader.load(content, "")
     except reader.ReadError:  # the component reports that

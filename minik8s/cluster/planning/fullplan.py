@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from minik8s.cluster.planning import addons, apibalancer, federation
+from minik8s.cluster.planning import addons, apibalancer, federation, joined
 from minik8s.cluster.planning.addons import GATEWAY as GATEWAY
 from minik8s.cluster.planning.addons import NETNS as NETNS
 from minik8s.cluster.planning.addons import pool as pool
@@ -30,8 +30,6 @@ def full_plan(spec: Spec, home: Home) -> Plan:
     """
     match spec.role, spec.layout:
         case Joined(), _:
-            from minik8s.cluster.planning import joined
-
             return joined.plan(spec, home)
         case _, Kubeadm():
             from minik8s.cluster.planning import kubeadm

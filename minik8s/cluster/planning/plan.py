@@ -4,6 +4,7 @@ Each process could also be started by hand with its ``Process.command``.
 """
 
 from minik8s.api.pidlimit import DEFAULT_MAX_PIDS
+from minik8s.cluster.planning import hollow
 from minik8s.cluster.planning.parts import API, REST, STORE, Identity, Plan, Process, Request
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, LOAD_BALANCER, Spec
@@ -26,8 +27,6 @@ def plan(spec: Spec, home: Home) -> Plan:
     for number, node in enumerate(spec.node_names):
         add_node(result, spec, home, number, node)
     if spec.hollow_nodes:
-        from minik8s.cluster.planning import hollow  # imported lazily: few clusters have any
-
         hollow.add_processes(result, spec, home)
     result.certificates.append(Request("admin", "kubernetes-admin", organizations=("system:masters",), client=True))
     return result

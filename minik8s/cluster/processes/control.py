@@ -16,6 +16,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import scope
 from minik8s.cluster.state import failure, pidfile
 from minik8s.cluster.state.home import Home, short_path
+from minik8s.net import socketerror
 from minik8s.util import wait
 
 #: Seconds to wait for a supervisor that is alive but silent. It can be generous: one that dies is noticed at once.
@@ -49,8 +50,6 @@ def ask_once(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -
             return reply
     except OSError as error:
         if not isinstance(error, ConnectionResetError | BrokenPipeError):
-            from minik8s.net import socketerror  # it imports ssl, which is slow
-
             reason = socketerror.reason(error)
             raise ClusterError(f"the supervisor of cluster {home.name} does not answer: {reason}") from None
     raise ClusterError(f"the supervisor of cluster {home.name} hung up; {_log_ending(home)}")

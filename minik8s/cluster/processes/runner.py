@@ -14,6 +14,7 @@ from pathlib import Path
 from minik8s.cluster.planning.parts import REST
 from minik8s.cluster.processes import guard, zygote
 from minik8s.cluster.processes.handle import Handle
+from minik8s.cluster.processes.handover import Successor
 from minik8s.cluster.processes.managed import GRACE, ManagedProcess
 from minik8s.cluster.processes.ondemand import as_sole_candidate
 from minik8s.cluster.processes.terminal import Terminal
@@ -128,8 +129,6 @@ class Runner:
 
     def replace(self, entry: ManagedProcess) -> None:
         """Hand a running process over to a new one. Raises ClusterError if that fails; the old one then runs on."""
-        from minik8s.cluster.processes.handover import Successor  # imported lazily: upgrades are rare
-
         assert entry.process
         self.close_terminal(entry)
         self.preloader.import_for(REST)

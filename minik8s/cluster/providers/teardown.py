@@ -16,6 +16,7 @@ from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import StopInterrupted
+from minik8s.cluster.providers.podshutdown import pods_stopped
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.inventory import Inventory, remove_secret_volumes
@@ -38,8 +39,6 @@ def shut_down(
     was_interrupted = False
     with contextlib.ExitStack() as stack:
         if grace_period is not None:
-            from minik8s.cluster.providers.podshutdown import pods_stopped
-
             shown = progress if grace_period else Progress(quiet=True)
             for nodes in order:
                 was_interrupted |= stack.enter_context(pods_stopped(home, nodes, grace_period, shown))

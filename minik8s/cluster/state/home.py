@@ -19,6 +19,7 @@ spec is in its containers and its data in volumes, so it needs no directory.
 import contextlib
 import errno
 import fcntl
+import hashlib
 import os
 import re
 import threading
@@ -173,8 +174,6 @@ class Home:
     def _journal_place(self) -> tuple[Path, str]:
         if not self.clone:
             return self.run, "operation-"
-        import hashlib  # slow, and every command imports this module
-
         folder = _SHARED_IN_ADMIN if CLONE_VARIABLE in os.environ else self.path.parent
         return folder, f".operation-{hashlib.sha256(os.fsencode(self.clone)).hexdigest()[:8]}-"
 

@@ -23,6 +23,8 @@ from minik8s.cluster.state.variants import API_BALANCER as API_BALANCER
 from minik8s.cluster.state.variants import API_BALANCER_PORT as API_BALANCER_PORT
 from minik8s.net.hostaddress import ROOTLESS_HOST_ADDRESS
 from minik8s.util.host import statefile, system
+from minik8s.util.linux import cgroups
+from minik8s.util.linux.privileges import has_root
 
 #: The default Service ranges. A cluster's own are :attr:`Spec.service_cidr` and :attr:`Spec.service_cidr6`.
 SERVICE_CIDR = "10.96.0.0/16"
@@ -221,8 +223,6 @@ class Spec(Configured):
             losses = {"rootless": self.rootless_limitations, "without a packet filter": self.iptables_limitations}
             return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
         userspace = "Services are forwarded in userspace, NetworkPolicies are refused"
-        from minik8s.util.linux.privileges import has_root  # most commands never get here
-
         on_docker_bridge = self.runtime == "docker" and not has_root()
         pod_network = "are on Docker's bridge" if on_docker_bridge else "share this machine's network"
         unreachable = "" if has_root() else "; Services answer on NodePorts only, not on ClusterIPs"
@@ -232,8 +232,6 @@ class Spec(Configured):
     def rootless_limitations(self) -> str:
         if not self.rootless:
             return ""
-        from minik8s.util.linux import cgroups  # most commands never get here
-
         has_cgroups = len(cgroups.missing_controllers(False)) < len(cgroups.CONTROLLERS)
         limits = "" if has_cgroups else "no CPU or process limits, and "
         return f"pods have {limits}egress for TCP and UDP only; NodePorts answer on 127.0.0.1"

@@ -12,6 +12,7 @@ from typing import Any
 
 import httptools
 
+from minik8s.kubeclient.transport import tunnel
 from minik8s.kubeclient.transport.wire import (
     CONNECT_TIMEOUT,
     ConnectionBroken,
@@ -188,8 +189,6 @@ class BlockingClient(Transport):
     def _connect(self, timeout: float = CONNECT_TIMEOUT) -> socket.socket:
         try:
             if self._proxy_url:
-                from minik8s.kubeclient.transport import tunnel
-
                 sock = tunnel.connect(self._proxy_url, self._host, self._port)
             else:
                 sock = socket.create_connection((self._host, self._port), timeout)

@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from minik8s.util.linux import mounts
+from minik8s.util.linux import mounts, syscalls
 
 if TYPE_CHECKING:
     import psutil
@@ -217,8 +217,6 @@ def secret_file(content: bytes) -> Iterator[str]:
     On Linux it is in memory. Elsewhere it is in the user's temporary directory until the block ends.
     """
     if LINUX:
-        from minik8s.util.linux import syscalls
-
         with open(syscalls.memfd_create("secret"), "wb") as in_memory:
             in_memory.write(content)
             in_memory.flush()

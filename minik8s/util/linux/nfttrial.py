@@ -11,6 +11,7 @@ from functools import cache
 
 from minik8s.util.host import programs, system
 from minik8s.util.linux import syscalls
+from minik8s.util.linux.nftcommands import Hook, Ruleset, Table
 
 #: By hook: type, name and priority.
 _RULES = {
@@ -41,8 +42,6 @@ def _try_in_new_namespace() -> str:
 
 
 def _add_rules() -> str:
-    from minik8s.util.linux.nftcommands import Hook, Ruleset, Table  # a machine with iptables needs none
-
     table = Table(4, "trial")
     commands = [table.add()]
     for (kind, name, priority), rule in _RULES.items():

@@ -21,17 +21,17 @@ from typing import TYPE_CHECKING
 from minik8s.api.pullcauses import PullCause
 from minik8s.images import imagecache, layerholds, layout
 from minik8s.images.manifest import MAX_DOCUMENT, Blob, InvalidImage, LayerTooLarge, hexadecimal
-from minik8s.kubelet.cri.native.imagestore import deletions, locks, mounts
+from minik8s.kubelet.cri.native.imagestore import deletions, locks, migration, mounts, parents
+from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, LayerCache
 from minik8s.kubelet.cri.native.imagestore.owners import Mappings, Owners, current_mapping
 from minik8s.kubelet.cri.native.imagestore.registry import Registry
 from minik8s.kubelet.cri.native.imagestore.seals import Seals
 from minik8s.kubelet.criapi import RuntimeServiceError
-from minik8s.kubelet.images import progress
+from minik8s.kubelet.images import host, progress
 from minik8s.util.host import diskspace, programs, statefile, trees
 
 if TYPE_CHECKING:
     from minik8s.images.archive import Archive
-    from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, LayerCache
 
 logger = logging.getLogger(__name__)
 
@@ -113,8 +113,6 @@ class LayerStore:
         """Download and unpack, side by side, those of an image's ``(blob, diff id)`` that are not there yet."""
         cache, limit = self._open_cache() if isinstance(source, Registry) else (None, 0)
         if cache and imagecache.needs_migration():
-            from minik8s.kubelet.cri.native.imagestore import migration
-
             await asyncio.to_thread(migration.migrate)
         reserve = self.reserve()
         cache_reserve = _reserve(cache.directory) if cache else 0
@@ -264,8 +262,6 @@ class LayerStore:
         """Have a broken layer pulled again, if it is a shared one."""
         layer = self.directory / name
         if layer.is_symlink() and await self.owners(name) is Owners.RIGHT:
-            from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer
-
             CachedLayer(layer.readlink().parent).mark_lost()
 
     def _publish(self, unpacked: Path, target: Path, implicit: bytes, *, may_keep: bool) -> None:
@@ -298,9 +294,6 @@ class LayerStore:
         """Create the extra top layer that restores the attributes of parent directories that the image's layer archives
         omit (see :mod:`.parents`). Return its digest, or "" if the image needs none.
         """
-        from minik8s.kubelet.cri.native.imagestore import parents
-        from minik8s.kubelet.images import host
-
         names = [layer_name(diff_id) for diff_id in reversed(diff_ids)]
         if on_host:
             names.append(host.HostLayer(self.directory, HOST_LAYER).name)
@@ -364,8 +357,6 @@ class LayerStore:
 
 
 def _check_shared(directory: Path) -> None:
-    from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer
-
     entry = CachedLayer(directory)
     if entry.mapping == current_mapping():  # or its directories may be closed to us
         entry.check()
@@ -443,8 +434,6 @@ def _delete(layer: Path) -> None:
     if not layer.is_symlink():
         trees.remove(layer)
         return
-    from minik8s.kubelet.cri.native.imagestore.cache import LayerCache
-
     cache = LayerCache.of_link(layer)
     entry = layer.readlink().parent
     layerholds.release(layer)

@@ -28,6 +28,7 @@ from minik8s.kubelet.cri.native.imagestore.locks import locked
 from minik8s.kubelet.cri.native.imagestore.owners import Owners
 from minik8s.kubelet.cri.native.imagestore.registry import Registry
 from minik8s.kubelet.criapi import Image, ImageNotFound, RuntimeServiceError
+from minik8s.kubelet.images.logins import attempts
 
 if TYPE_CHECKING:
     from minik8s.images.archive import Archive
@@ -307,7 +308,6 @@ class ImageStore:
         Raises :class:`ImageNotFound` if the registry lacks it.
         """
         from minik8s.kubelet.cri.native.imagestore import hosts
-        from minik8s.kubelet.images.logins import attempts
 
         reference = parse(name)
         mirrors, server = hosts.servers(reference)

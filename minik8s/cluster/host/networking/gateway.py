@@ -27,6 +27,7 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import HostBridge, Joined, Rootless
+from minik8s.util.linux import netns
 
 #: Watch path -> the process to start when it reports an object.
 TRIGGERS = {
@@ -83,7 +84,6 @@ def is_held(spec: Spec) -> bool:
 def hold(spec: Spec) -> None:
     """Create the gateway's namespace on a joined host, if missing, and route its networks there."""
     from minik8s.cluster.host.networking import ipv6, network
-    from minik8s.util.linux import netns
     from minik8s.util.linux.rtnetlink import BOOT, LOCAL, Route
 
     path = namespace_path(spec)

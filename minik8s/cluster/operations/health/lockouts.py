@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from minik8s.cluster.operations.store import storespace
 from minik8s.cluster.providers.interface import Data, Diagnosis, Handle, Logs
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.kubeclient.config.kubeconfigfile import ConfigError
@@ -148,8 +149,6 @@ def of_store(document: dict[str, Any], flag: str = "") -> list[Lockout]:
 
 
 async def _is_store_full(provider: Data) -> bool:
-    from minik8s.cluster.operations.store import storespace
-
     return provider.is_beside_data and await storespace.is_full(provider.home)
 
 

@@ -12,7 +12,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.host import remedies
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.operations.health import crashes
+from minik8s.cluster.operations.health import crashes, hollow
 from minik8s.cluster.operations.health.startwatch import StartWatch, race
 from minik8s.cluster.operations.health.storewatch import StoreWatch
 from minik8s.cluster.planning.parts import Plan, Process
@@ -105,8 +105,6 @@ async def _await_stages(
         network.sync_routes(spec, nodes)
     _report_nodes(spec, nodes, progress)
     if spec.config.uses_hollow_nodes:
-        from minik8s.cluster.operations.health import hollow
-
         await hollow.await_nodes(spec, home, plan_, client, deadline, progress)
     async with progress.spinning("waiting for the last processes"):
         await all_healthy(home, plan_.processes, deadline, excused)

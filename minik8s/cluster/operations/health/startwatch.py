@@ -14,6 +14,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.health import crashes, lockouts
 from minik8s.cluster.operations.health.lockouts import Lockout, last_lines
+from minik8s.cluster.operations.store import storespace
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN, Data, Diagnosis, Handle
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
@@ -110,8 +111,6 @@ class StartWatch:
         return found
 
     def _compact(self) -> None:
-        from minik8s.cluster.operations.store import storespace
-
         if not self._provider.is_beside_data:
             if failure := self._beside_data("compact"):
                 raise Stuck(failure)

@@ -10,6 +10,7 @@ import os
 import shutil
 import subprocess
 import sys
+import tarfile
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
@@ -21,9 +22,11 @@ from minik8s.cluster.machines import sharedimages
 from minik8s.cluster.machines.sharedimages import Archive
 from minik8s.cluster.operations.images import builders, exports, imagecopies
 from minik8s.cluster.operations.nodes import membership
+from minik8s.cluster.operations.podowners import with_pod_owners
 from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import control
+from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
@@ -121,8 +124,6 @@ def _scratch(home: Home) -> Iterator[Path]:
 def _spool(source: str, stdin: int | None, file: Path) -> Path:
     """Write what can be read only once, or an OCI layout's directory, to a file, and return that."""
     if os.path.isdir(source):
-        import tarfile
-
         with tarfile.open(file, "w") as archive:
             for entry in os.listdir(source):
                 archive.add(os.path.join(source, entry), entry)
@@ -184,8 +185,6 @@ def show_cache() -> int:
 
 def prune_cache() -> int:
     """Remove the cached layers that no cluster needs, with inherited output. Return an exit code."""
-    from minik8s.cluster.operations.podowners import with_pod_owners
-
     # No cluster has this name, so a plain user gets new namespaces, with the ids that they have now.
     return with_pod_owners(Home(f"prune-{os.urandom(6).hex()}"), lambda: _run_on_cache("prune"))
 
@@ -230,8 +229,6 @@ def building(
     """
     provider_of(home)  # fails before a long build if there is no such cluster
     if not builders.installed():
-        from minik8s.cluster.providers import placement
-
         placement.refuse_build_in_admin(context, tag, flags)
     builder, refusals = builders.choose()
     print(f"building with {builder.program}", *(f"({refusal})" for refusal in refusals), file=sys.stderr, flush=True)

@@ -3,6 +3,7 @@
 import contextlib
 import hashlib
 import io
+import tarfile
 from collections.abc import Mapping
 from pathlib import Path
 from typing import IO, Any
@@ -100,8 +101,6 @@ def adapt_layout(layout: Path, descriptors: Mapping[str, Any], name: str) -> Non
 
 def copy_named(saved: IO[bytes], target: IO[bytes], name: str) -> None:
     """Copy the output of a save command, and give its image a full name."""
-    import tarfile
-
     try:
         with tarfile.open(fileobj=saved, mode="r|") as source, tarfile.open(fileobj=target, mode="w") as copy:
             for entry in source:

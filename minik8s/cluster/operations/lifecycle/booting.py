@@ -4,12 +4,15 @@ The waits have no end unless the user sets one. They do not hold the cluster's l
 ``mk8s store reset`` work while a boot unit waits.
 """
 
+import asyncio
 import math
 import time
 from collections.abc import Callable
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import validity
 from minik8s.cluster.host.networking import network, ports
+from minik8s.cluster.operations import machines
 from minik8s.cluster.operations.lifecycle import site, up
 from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.processes import boot, control
@@ -65,7 +68,6 @@ def _boot_unit(home: Home, progress: Progress) -> list[Phase]:
 def _await_clock(home: Home, spec: Spec, progress: Progress, timeout: float | None) -> None:
     authority = home.pki / "ca.crt"
     if authority.exists() and time.time() < authority.stat().st_mtime:  # spares other starts a slow import
-        from minik8s.cluster.certs import validity
 
         def awaited() -> str:
             problem = validity.implausible_clock(home.pki, may_redate=isinstance(spec.role, Creator))
@@ -76,9 +78,6 @@ def _await_clock(home: Home, spec: Spec, progress: Progress, timeout: float | No
 
 def _await_machines(home: Home, spec: Spec, progress: Progress, timeout: float | None) -> None:
     """If other machines are missing, start this one's processes, which the others may need, and wait."""
-    import asyncio
-
-    from minik8s.cluster.operations import machines
 
     def awaited() -> str:
         with failure.exclusively(home, progress.note):

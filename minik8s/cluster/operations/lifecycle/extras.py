@@ -2,10 +2,13 @@
 
 from functools import partial
 
-from minik8s.cluster.operations.lifecycle import relocation
+from minik8s.cluster.host.networking import rootless
+from minik8s.cluster.operations import faults
+from minik8s.cluster.operations.lifecycle import down, relocation, restored
+from minik8s.cluster.operations.phases import editedflags, reconfiguration, rollout
 from minik8s.cluster.operations.phases.start import Extras, Start, complete_spec, phase_of, preflight
 from minik8s.cluster.operations.podowners import with_pod_owners
-from minik8s.cluster.operations.store import datadirs
+from minik8s.cluster.operations.store import datadirs, rejoin, repair
 from minik8s.cluster.operations.workflow.journal import RESTORE_BACKUP, Journal, supersede
 from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
@@ -18,19 +21,13 @@ def repairs(start: Start) -> list[Phase]:
     """Return the phase that mends what would keep an existing cluster from becoming usable."""
     startup = start.startup
     if start.was_running:
-        from minik8s.cluster.operations import faults
-
         end = partial(faults.end_all, startup.home, startup.progress)
         if isinstance(startup.spec.network, Rootless):
             # In a fork: a new supervisor must inherit the machine's network from this process.
-            from minik8s.cluster.host.networking import rootless
-
             end = partial(rootless.in_host, end)
         return [Phase("end-faults", "end any pause and partition", end, undo=Undo.NOT_JOURNALLED)]
     has_data_here = startup.stored and isinstance(startup.spec.role, Creator) and start.diagnosis.is_beside_data
     if has_data_here and not datadirs.are_in_place(startup.home, startup.spec):
-        from minik8s.cluster.operations.store import repair
-
         prepare = partial(repair.prepare, startup.home, startup.spec, startup.progress)
         return [Phase("store", "put the store's missing or restored data in place", prepare, undo=Undo.NOT_JOURNALLED)]
     return []
@@ -41,15 +38,11 @@ def settings(provider: Lifecycle, start: Start, journal: Journal) -> Extras:
     startup = start.startup
     spec = startup.spec
     if edits := provider.edits(journal.facts, startup.progress):
-        from minik8s.cluster.operations.phases import editedflags
-
         return editedflags.for_up(provider, start, edits, journal)
     may_name_files = spec.config.flags or spec.store.flags
     differs = startup.stored and startup.stored.config != spec.config
     if isinstance(spec.role, Worker) or not (may_name_files or differs or journal.facts):
         return Extras()
-    from minik8s.cluster.operations.phases import reconfiguration
-
     if startup.stored is None:
         reconfiguration.record_versions(spec)
         return Extras()
@@ -58,11 +51,8 @@ def settings(provider: Lifecycle, start: Start, journal: Journal) -> Extras:
         journal.require_arguments("--config FILE" if is_requested else "with the same flags")
     change = reconfiguration.Change(spec, startup.stored, journal, startup.progress, is_requested=is_requested)
     waits = []
-    if isinstance(spec.layout, Kubeadm):
-        from minik8s.cluster.operations.phases import rollout
-
-        if flags := {process.name: flags for process, flags in change.affected()}:
-            waits.append(rollout.pods(start.diagnosis, provider, startup, flags))
+    if isinstance(spec.layout, Kubeadm) and (flags := {process.name: flags for process, flags in change.affected()}):
+        waits.append(rollout.pods(start.diagnosis, provider, startup, flags))
     return Extras([change.check], change.phases(partial(start.repeat, waits)), waits, change.verification())
 
 
@@ -101,8 +91,6 @@ def after_restore(home: Home, progress: Progress) -> list[Phase]:
     """
 
     def abandon() -> None:
-        from minik8s.cluster.operations.lifecycle import down
-
         if home.restoring.exists():  # it has the backup's keys
             with_pod_owners(Home(home.name, home.restoring), partial(down.remove_folder, home.restoring))
         if supersede(home, RESTORE_BACKUP):
@@ -114,8 +102,6 @@ def after_restore(home: Home, progress: Progress) -> list[Phase]:
             Phase("abandon-restore", "remove what an unfinished restore has left", abandon, undo=Undo.NOT_JOURNALLED)
         )
     if home.unverified_restore.exists():
-        from minik8s.cluster.operations.lifecycle import restored
-
         phases.append(restored.verify_pending(home, progress))
     return phases
 
@@ -151,8 +137,6 @@ def _relocation(startup: Startup) -> list[Action]:
 
 def _returning(startup: Startup, launch: list[Action]) -> list[Action]:
     """Surround the launch of a machine that others may have joined."""
-    from minik8s.cluster.operations.store import rejoin
-
     home = startup.home
     prepare = rejoin.preparation_of(startup.spec)
     learners: list[tuple[str, str]] = []

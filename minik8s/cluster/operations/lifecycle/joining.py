@@ -19,6 +19,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.machines import bootstrap, discovery, routing, store, storepeers
+from minik8s.cluster.machines.agent import LEAVES
 from minik8s.cluster.operations.health.readiness import all_healthy, describe_unhealthy, is_ready
 from minik8s.cluster.operations.lifecycle import down, relocation
 from minik8s.cluster.operations.lifecycle.joinedlaunch import Actions
@@ -337,8 +338,6 @@ async def check_reachable(home: Home) -> None:
 
 async def request_node_deletion(home: Home) -> None:
     """Annotate this host's Node as leaving, so that a control plane's host agent deletes it."""
-    from minik8s.cluster.machines.agent import LEAVES
-
     await _annotate_node(home, {LEAVES: "true"})
 
 

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import TypeVar
 
-from minik8s.cluster.host.networking import network
-from minik8s.cluster.operations.lifecycle import site
+from minik8s.cluster.host.networking import network, rootless
+from minik8s.cluster.operations.lifecycle import kindlayout, releases, site
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
@@ -41,16 +41,12 @@ def place(options: UpOptions, home: Home, stored: Spec | None, progress: Progres
     if orchestrator:
         return run(Startup(options, home, progress, orchestrator.desired_spec(options, home, stored), stored, ""))
     if options.kubernetes_version is not None:
-        from minik8s.cluster.operations.lifecycle import releases
-
         releases.select_control_plane(options, progress)
 
     def run_here(netns_error: str) -> _T:
         prepare([*site.claim(home, stored, progress), *site.layers(progress)])
         spec = desired_spec(home.name, options, stored, netns_error)
         if stored is None and options.system_pods != "none":
-            from minik8s.cluster.operations.lifecycle import kindlayout
-
             spec = kindlayout.choose(spec, home, progress, may_use_layout=options.system_pods == "all")
         return run(Startup(options, home, progress, spec, stored, netns_error))
 
@@ -64,8 +60,6 @@ def with_network_rights(home: Home, stored: Spec | None, runtime: str | None, wo
     needs_namespace = isinstance(stored.network, Rootless) if stored else would_be_rootless
     if not needs_namespace:
         return work(network.netns_error())
-    from minik8s.cluster.host.networking import rootless
-
     try:
         return rootless.inside(home, lambda: work(""))
     except rootless.RootlessUnavailable as error:

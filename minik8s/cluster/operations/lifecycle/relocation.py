@@ -11,6 +11,9 @@ import os
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.machines import storepeers
+from minik8s.cluster.operations.lifecycle.down import remove_folder, take_down
+from minik8s.cluster.operations.rewrites import localize, sharedvolumes, userfiles
+from minik8s.cluster.operations.store import datadirs, rejoin, repair
 from minik8s.cluster.planning import federation
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import store_members
@@ -77,8 +80,6 @@ def _claim(
     if is_copy:
         _forget_processes(home)
     elif home.processes_recorded():
-        from minik8s.cluster.operations.lifecycle.down import take_down
-
         take_down(home, progress, purge=False)  # whatever still runs uses the former paths
     if spec:
         _detach(home, spec, former, progress, is_copy=is_copy, has_machines=has_machines)
@@ -88,9 +89,6 @@ def _claim(
 
 
 def _refuse_second_writers(home: Home, spec: Spec, former: str) -> None:
-    from minik8s.cluster.operations.rewrites import sharedvolumes
-    from minik8s.cluster.operations.store import datadirs
-
     for member in store_members(home).values():
         if inventory.has_store_data(member.directory):
             with contextlib.suppress(datadirs.DamagedStore):  # the start of the store reports it, with the repair
@@ -155,9 +153,6 @@ def update_store(home: Home, spec: Spec, progress: Progress) -> None:
 
 
 def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
-    from minik8s.cluster.operations.rewrites import localize
-    from minik8s.cluster.operations.store import datadirs, repair
-
     if not any(inventory.has_store_data(member.directory) for member in store_members(home).values()):
         return
     contents = repair.newest_of_quorum(home, spec)
@@ -179,8 +174,6 @@ def _adopt_unrecorded(home: Home, spec: Spec, *, rewrites_store: bool) -> None:
 
 def _forget_processes(home: Home) -> None:
     """Delete the records of the original's processes and containers, without acting on them."""
-    from minik8s.cluster.operations.lifecycle.down import remove_folder
-
     if home.processes_recorded():
         for pattern in _RUNTIME_STATE:
             for directory in home.path.glob(pattern):
@@ -190,9 +183,6 @@ def _forget_processes(home: Home) -> None:
 
 
 def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy: bool, has_machines: bool) -> None:
-    from minik8s.cluster.operations.rewrites import userfiles
-    from minik8s.cluster.operations.store import rejoin
-
     userfiles.relocate(spec, home, former, progress, is_copy=is_copy)
     spec.name = home.name
     address = spec.role.store_address

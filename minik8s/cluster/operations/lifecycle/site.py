@@ -5,6 +5,7 @@ from functools import partial
 
 from minik8s.cluster.operations import layermigration
 from minik8s.cluster.operations.lifecycle import orphans, relocation
+from minik8s.cluster.operations.lifecycle.down import remove_orphan
 from minik8s.cluster.operations.workflow import runner
 from minik8s.cluster.operations.workflow.journal import journal_of_up_part
 from minik8s.cluster.operations.workflow.runner import Phase, Step, Undo
@@ -21,8 +22,6 @@ def predecessor(home: Home, progress: Progress) -> list[Phase]:
     """
     if home.temporary or home.is_marked() or not orphans.of(home):
         return []
-    from minik8s.cluster.operations.lifecycle.down import remove_orphan
-
     description = f"remove what still runs of the cluster that was deleted from {home.path}"
     return [Phase("predecessor", description, partial(remove_orphan, home, progress), undo=Undo.NOT_JOURNALLED)]
 

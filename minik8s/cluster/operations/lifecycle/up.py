@@ -7,7 +7,7 @@ clusters have. A ``Provider`` lists those of the launch, and runs the cluster's 
 from dataclasses import dataclass, replace
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import extras, placement, site
+from minik8s.cluster.operations.lifecycle import aftermath, extras, placement, site
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.operations.phases.start import Start
 from minik8s.cluster.operations.workflow import runner
@@ -105,8 +105,6 @@ def _guarded_launch(start: Start) -> list[Phase]:
     first, *others = start.launch
 
     def recover(error: BaseException) -> str:
-        from minik8s.cluster.operations.lifecycle import aftermath
-
         return aftermath.recover(start, error)
 
     return [replace(first, recover=recover), *others]

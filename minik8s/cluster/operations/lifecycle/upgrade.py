@@ -17,7 +17,7 @@ from minik8s.cluster.operations import layermigration
 from minik8s.cluster.operations.lifecycle import placement
 from minik8s.cluster.operations.lifecycle.up import UpOptions, start
 from minik8s.cluster.operations.nodes import settingssync
-from minik8s.cluster.operations.phases import reconfiguration, verify
+from minik8s.cluster.operations.phases import editedflags, reconfiguration, verify
 from minik8s.cluster.operations.workflow import runner
 from minik8s.cluster.operations.workflow.journal import UPGRADE, Journal
 from minik8s.cluster.operations.workflow.runner import Phase
@@ -62,8 +62,6 @@ def _preparation(provider: Lifecycle, journal: Journal, progress: Progress) -> P
     home = provider.home
     spec = provider.spec
     if edits := provider.edits(journal.facts, progress):
-        from minik8s.cluster.operations.phases import editedflags  # slow to import
-
         return editedflags.for_upgrade(provider, edits, progress)
 
     def take_over(*, dry_run: bool) -> None:

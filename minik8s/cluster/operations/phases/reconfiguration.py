@@ -7,7 +7,8 @@ from functools import partial
 from typing import Any
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.rewrites import userfiles
+from minik8s.cluster.operations.phases import kubeletswitch, verify
+from minik8s.cluster.operations.rewrites import localize, userfiles
 from minik8s.cluster.operations.workflow.baselines import KUBELET_SWITCH
 from minik8s.cluster.operations.workflow.journal import Journal
 from minik8s.cluster.operations.workflow.runner import Phase, Step, Undo
@@ -108,13 +109,9 @@ class Change:
         """Return the phase that waits for the workloads."""
         switched = set(nodes_with(self._spec, "kubelet")) ^ set(nodes_with(self._stored, "kubelet"))
         if (switched and self._is_running) or KUBELET_SWITCH in self._journal.facts:
-            from minik8s.cluster.operations.phases import kubeletswitch
-
             return [kubeletswitch.verification(switched, self._journal, self._progress)]
         if not (self._is_running and (self._previous or self.edited)):
             return []
-        from minik8s.cluster.operations.phases import verify  # slow to import
-
         return [verify.workloads(self._journal, self._progress, restarts_pods=False, warns=False)]
 
     def _can_go_back(self) -> bool:
@@ -170,7 +167,6 @@ def _stop_readers(edited: set[str], home: Home, progress: Progress) -> None:
 
 def _require_readable(spec: Spec, home: Home, progress: Progress) -> None:
     from minik8s.cluster.machines import sharedsettings  # these are slow to import
-    from minik8s.cluster.operations.rewrites import localize
     from minik8s.cluster.operations.store import storevalues
 
     try:

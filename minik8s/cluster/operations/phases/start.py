@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.operations.health.readiness import await_usable
 from minik8s.cluster.operations.phases import serviceranges
 from minik8s.cluster.operations.workflow import runner
 from minik8s.cluster.operations.workflow.journal import journal_of_up_part
@@ -102,8 +103,6 @@ class Start:
     def _wait(self) -> None:
         startup = self.startup
         if startup.plan.processes:
-            from minik8s.cluster.operations.health.readiness import await_usable
-
             started = (startup.plan, self._began, startup.running_components)
             timeout = startup.options.timeout
             await_usable(startup.spec, startup.home, *started, timeout, startup.progress, watch=self._watch())
@@ -113,8 +112,6 @@ class Start:
         self.is_usable = True
 
     def _watch(self) -> "StartWatch":
-        from minik8s.cluster.operations.health.startwatch import StartWatch
-
         if self._started_watch is None:
             self._started_watch = StartWatch(self.diagnosis, self.startup.progress, self._starts_before)
         return self._started_watch

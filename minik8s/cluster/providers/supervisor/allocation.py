@@ -5,7 +5,7 @@ from dataclasses import replace
 from ipaddress import IPv4Network, ip_network
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.networking import halfclosed, ipv6, network, overlaps, podsubnet, ports
+from minik8s.cluster.host.networking import halfclosed, ipv6, network, overlaps, podsubnet, ports, rootless
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Startup
@@ -55,8 +55,6 @@ def create_network(spec: Spec, home: Home, progress: Progress) -> None:
             except OSError as error:
                 progress.note(halfclosed.describe_failure(error))
         case Rootless():
-            from minik8s.cluster.host.networking import rootless
-
             rootless.enter_host()
             rootless.share_loopback(spec)
             network.ensure(spec, str(home.path))
@@ -187,12 +185,9 @@ def _allocate_ports(spec: Spec, taken: set[int], running: set[str], options: UpO
     for endpoint, preferred in spec.preferred_ports().items():
         if options.adopt_running and endpoint.endswith("/backend") and not spec.has_load_balancer:
             continue  # in an upgrade the first API server keeps its socket, so no load balancer could take the port
-        if isinstance(spec.network, Rootless):
-            from minik8s.cluster.host.networking import rootless
-
-            if not rootless.is_reached_outside(endpoint):
-                rootless.choose_port(spec, endpoint, preferred)
-                continue
+        if isinstance(spec.network, Rootless) and not rootless.is_reached_outside(endpoint):
+            rootless.choose_port(spec, endpoint, preferred)
+            continue
         unavailable = taken | {port for other, port in spec.ports.items() if other != endpoint}
         requested = options.api_port if endpoint == "apiserver-0" else None
         if options.parent:  # leave the standard ports to permanent clusters

@@ -11,7 +11,9 @@ from typing import TYPE_CHECKING, TypeVar
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.foreground import supervised
 from minik8s.cluster.providers.interface import (
     DOWN,
     PAUSED,
@@ -28,6 +30,7 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, Joined, Rootless
+from minik8s.componentbase import clock
 from minik8s.util import wait
 from minik8s.util.host import system
 
@@ -79,8 +82,6 @@ class SupervisedProvider(Provider):
         return provision.Actions(startup, self.provision_nodes).listed()
 
     def provision_nodes(self, startup: Startup) -> None:
-        from minik8s.componentbase import clock
-
         if startup.options.parent:
             clock.make(self.home.clock)
         for node in self.spec.node_names:
@@ -118,8 +119,6 @@ class SupervisedProvider(Provider):
         return {name: record for name in names if (record := pidfile.load(self.home.run / f"{name}.pid"))}
 
     def _processes(self) -> "list[Process]":
-        from minik8s.cluster.planning.fullplan import full_plan
-
         plan = full_plan(self.spec, self.home)
         return plan.processes + [process for process in plan.on_demand if pidfile.running(self.home, process.name)]
 
@@ -146,8 +145,6 @@ class SupervisedProvider(Provider):
             control.ask_once(home, {"do": "reload", "as_it_is": True})
 
     def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
-        from minik8s.cluster.providers.foreground import supervised
-
         return supervised(self.home, component, debug_port)
 
     # -- Nodes --

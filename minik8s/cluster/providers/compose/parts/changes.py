@@ -11,6 +11,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import rollout
 from minik8s.cluster.providers.compose import files, toolbox
 from minik8s.cluster.providers.compose.containers import SERVICE
+from minik8s.cluster.providers.compose.edits import CommandEdits
 from minik8s.cluster.providers.compose.parts.nodes import ComposeNodes
 from minik8s.cluster.providers.orchestration import Edits
 from minik8s.util.host import statefile
@@ -33,8 +34,6 @@ class ComposeChanges(ComposeNodes):
         self.project.compose("up", "--detach", "--no-recreate", "--wait")
 
     def edits(self, facts: dict[str, Any], progress: Progress) -> Edits:
-        from minik8s.cluster.providers.compose.edits import CommandEdits
-
         return CommandEdits(self.project, facts, progress, is_clone=self.is_clone)
 
     def write_flags(self) -> contextlib.ExitStack:
