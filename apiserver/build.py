@@ -1,7 +1,6 @@
 """Builds an API server's parts from its options and wires them together."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.resources import RESOURCES, lookup
 from minik8s.apiserver.admission.chain import Chain
@@ -13,6 +12,7 @@ from minik8s.apiserver.authentication.optional import anonymous_access, optional
 from minik8s.apiserver.authentication.requestheader import FrontProxy
 from minik8s.apiserver.authentication.serviceaccount import ServiceAccountTokens
 from minik8s.apiserver.authorization import Authorizer
+from minik8s.apiserver.authorization.webhook import AuthorizationWebhook
 from minik8s.apiserver.cacher import Cacher, Change
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
@@ -25,9 +25,6 @@ from minik8s.apiserver.serving import checks
 from minik8s.apiserver.storage import Store
 from minik8s.componentbase.tokenkeys import Keys
 from minik8s.etcd_raft.client import EtcdClient
-
-if TYPE_CHECKING:
-    from minik8s.apiserver.authorization.webhook import AuthorizationWebhook
 
 
 def build_context(options: Options) -> Context:

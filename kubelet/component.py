@@ -21,6 +21,7 @@ from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import Client, Config, EventRecorder, Informer, ResourceClient, failureevents
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubelet import admission, containerized, nodeview
+from minik8s.kubelet.cm.cpus.manager import CPUManager
 from minik8s.kubelet.cm.devices import DevicePlugins
 from minik8s.kubelet.cm.dra.manager import DRAManager
 from minik8s.kubelet.container.dns import ClusterDns
@@ -75,6 +76,7 @@ from minik8s.kubelet.shutdown.phases import periods
 from minik8s.kubelet.shutdown.server import ShutdownServer
 from minik8s.kubelet.status.manager import StatusManager
 from minik8s.kubelet.volumes import handover, propagation
+from minik8s.kubelet.volumes.certificates import CertificateProjections
 from minik8s.kubelet.volumes.csi.plugin import CSIPlugin
 from minik8s.kubelet.volumes.manager import VolumeManager
 from minik8s.kubelet.volumes.ownership import has_one_id
@@ -87,9 +89,7 @@ from minik8s.util.linux.privileges import has_root
 from minik8s.util.world import MACHINE, World, enter
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.cm.cpus.manager import CPUManager
     from minik8s.kubelet.shutdown.manager import ShutdownManager
-    from minik8s.kubelet.volumes.certificates import CertificateProjections
 
 log = logging.getLogger(__name__)
 

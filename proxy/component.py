@@ -11,7 +11,7 @@ import socket
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 import orjson
 
@@ -29,6 +29,7 @@ from minik8s.kubeclient.events import EventRecorder
 from minik8s.kubeclient.informer import Informer, without_managed_fields
 from minik8s.proxy import metrics, modes, timeouts
 from minik8s.proxy.dns.forwarder import Forwarder
+from minik8s.proxy.dns.server import DnsServer
 from minik8s.proxy.dns.zone import Zone
 from minik8s.proxy.healthchecks import ServiceHealthServer
 from minik8s.proxy.hostloopback import HostLoopback
@@ -44,9 +45,6 @@ from minik8s.proxy.userspace import loopback
 from minik8s.proxy.userspace.proxier import UserspaceProxy
 from minik8s.util.linux import netns
 from minik8s.util.world import MACHINE, World, enter
-
-if TYPE_CHECKING:
-    from minik8s.proxy.dns.server import DnsServer
 
 log = logging.getLogger(__name__)
 

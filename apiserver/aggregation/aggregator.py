@@ -3,13 +3,15 @@
 Most clusters have no extension server, so the code for one is imported when the first appears.
 """
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import served
 from minik8s.apiserver.aggregation import priorities, proxy
 from minik8s.apiserver.aggregation.metrics import AvailabilityCollector
+from minik8s.apiserver.aggregation.openapi import MergedSpecCache
 from minik8s.apiserver.aggregation.priorities import Priority
+from minik8s.apiserver.aggregation.provider import Provider
 from minik8s.apiserver.authentication.requestheader import names_of
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
@@ -17,10 +19,6 @@ from minik8s.apiserver.discovery import documents
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream
 from minik8s.apiserver.usage.api import ResourceMetricsApi
-
-if TYPE_CHECKING:
-    from minik8s.apiserver.aggregation.openapi import MergedSpecCache
-    from minik8s.apiserver.aggregation.provider import Provider
 
 #: APIs that this server implements itself unless an APIService of that name points to a Service.
 _BUILT_IN_PROVIDERS = {f"{ResourceMetricsApi.version}.{ResourceMetricsApi.group}": ResourceMetricsApi}

@@ -6,7 +6,7 @@ A ``Selection`` holds the request's selectors. Its ``scope`` is empty for all ke
 holds a list's revision and the key at which its next page starts.
 """
 
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
@@ -19,14 +19,12 @@ from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.forms import list_metadata
 from minik8s.apiserver.handlers.listbody import encode_list, indented
 from minik8s.apiserver.handlers.listoptions import Continue, check_list_options, parse_resource_version
+from minik8s.apiserver.handlers.protobufform import ProtobufForm
 from minik8s.apiserver.handlers.queryoptions import GetOptions, ListOptions, TableOptions
 from minik8s.apiserver.handlers.selection import Selection, select
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import PROTOBUF, Response, wants_pretty
 from minik8s.apiserver.timeslice import sliced
-
-if TYPE_CHECKING:
-    from minik8s.apiserver.handlers.protobufform import ProtobufForm
 
 _PAGE = 500
 _EXPIRED_LIST = "The resourceVersion for the provided list is too old."

@@ -21,7 +21,7 @@ from minik8s.apiserver.usage.collector import Collector
 from minik8s.util.preemption import checkpointed
 
 if TYPE_CHECKING:
-    from minik8s.apiserver.usage.collector import Collector, Pair
+    from minik8s.apiserver.usage.collector import Pair
 
 GROUP = "metrics.k8s.io"
 VERSION = "v1beta1"

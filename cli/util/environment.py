@@ -14,11 +14,11 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import target_of
 from minik8s.cluster.state.environment import refusing_kubeconfig
 from minik8s.cluster.state.home import write
+from minik8s.cluster.state.target import Target
 from minik8s.util.host import roots
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import GlobalOptions
-    from minik8s.cluster.state.target import Target
 
 
 def environment(options: GlobalOptions) -> dict[str, str]:

@@ -19,12 +19,13 @@ from minik8s.cli.flags import OptionalFlags
 from minik8s.cli.util.clientconfig import REQUEST_LOG_LEVEL, VerboseClient, check_server_version, load_config
 from minik8s.cli.util.discovery import DiscoveryCache
 from minik8s.cli.util.errors import CliError, UsageError, disk_hint, format_api_error
+from minik8s.cli.util.restmapper import RESTMapper
 from minik8s.cli.util.warnings import print_warnings
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import target
 from minik8s.kubeclient.config.kubeconfig import ConfigError, NoKubeconfig
 from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
-from minik8s.kubeclient.rest import ApiError
+from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.util.errors import error_text
 from minik8s.util.formats.duration import parse_seconds
@@ -32,9 +33,7 @@ from minik8s.util.formats.reader import ReadError
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import ConnectionOptions, GlobalOptions
-    from minik8s.cli.util.restmapper import RESTMapper
     from minik8s.kubeclient.config.kubeconfig import Config
-    from minik8s.kubeclient.rest import Client
 
 Command = Callable[["Session", Any], Coroutine[Any, Any, int]]
 

@@ -4,14 +4,11 @@ condition.
 
 import base64
 import datetime
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta
 from minik8s.controllers.certificates import requests as csr
+from minik8s.controllers.certificates.authority import CertificateAuthority
 from minik8s.controllers.loop import BaseController, Context
-
-if TYPE_CHECKING:
-    from minik8s.controllers.certificates.authority import CertificateAuthority
 
 
 class CSRSigningController(BaseController):

@@ -20,15 +20,15 @@ from minik8s.kubelet.criapi import ContainerState, RuntimeServiceError
 from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.stats import sample
+from minik8s.kubelet.stats.cadvisor import Collector
 from minik8s.kubelet.stats.exposition import kubelet_metrics, operation_metrics, volume_metrics
+from minik8s.kubelet.stats.filesystems import FsStatsCache
 from minik8s.kubelet.stats.summary import Running, log_bytes
 from minik8s.kubelet.stats.summary import summary as build_summary
 from minik8s.util.ratesampler import RateSampler
 
 if TYPE_CHECKING:
     from minik8s.kubelet.server.host import Host
-    from minik8s.kubelet.stats.cadvisor import Collector
-    from minik8s.kubelet.stats.filesystems import FsStatsCache
 
 log = logging.getLogger(__name__)
 Handler = Callable[[Request], Awaitable[Response]]

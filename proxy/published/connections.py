@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING
 from minik8s.proxy.published import keepalive
 from minik8s.proxy.published.handover import Handover
 from minik8s.proxy.published.poller import Poller
+from minik8s.proxy.published.timeouts import Timeouts
 
 if TYPE_CHECKING:
-    from minik8s.proxy.published.timeouts import Timeouts
     from minik8s.util.linux.conntrack import Conntrack
 
 #: A read of this size starts splicing. Less is faster to copy.

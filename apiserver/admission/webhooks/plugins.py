@@ -8,10 +8,10 @@ from minik8s.apiserver.admission.configuration import Configuration
 from minik8s.apiserver.admission.matching import is_exempt
 from minik8s.apiserver.admission.webhooks.hooks import Hook, read
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.webhooks.client import WebhookClient
 
 if TYPE_CHECKING:
     from minik8s.apiserver.admission.webhooks.dispatcher import WebhookDispatcher
-    from minik8s.apiserver.webhooks.client import WebhookClient
 
 
 class _Webhooks(Plugin):

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import v1
 from minik8s.kubeclient import Client
+from minik8s.kubelet.cm.dra.claiminfo import PreparedClaims
+from minik8s.kubelet.cm.dra.drivers import DeviceDrivers
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes.hostpath import HostPaths
 
 if TYPE_CHECKING:
     from minik8s.kubelet.cm.dra.checkpoint import ClaimInfo
-    from minik8s.kubelet.cm.dra.claiminfo import PreparedClaims
-    from minik8s.kubelet.cm.dra.drivers import DeviceDrivers
 
 
 class DRAManager:

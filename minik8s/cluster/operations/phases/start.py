@@ -7,19 +7,16 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.health.readiness import await_usable
+from minik8s.cluster.operations.health.startwatch import StartWatch
 from minik8s.cluster.operations.phases import serviceranges
 from minik8s.cluster.operations.workflow import runner
 from minik8s.cluster.operations.workflow.journal import journal_of_up_part
 from minik8s.cluster.operations.workflow.runner import Phase, Step, Undo
 from minik8s.cluster.providers.interface import Action, Diagnosis, Lifecycle, Startup
 from minik8s.cluster.state import failure
-
-if TYPE_CHECKING:
-    from minik8s.cluster.operations.health.startwatch import StartWatch
 
 
 @dataclass
