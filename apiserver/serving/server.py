@@ -16,7 +16,6 @@ from email.utils import formatdate
 from functools import partial
 from typing import Any
 
-import uvicorn
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE
 from uvicorn.server import ServerState
 
@@ -275,20 +274,8 @@ def build(
     ``proxy_ca_file`` is an additional CA, for front proxies' certificates. With ``http2`` None, only HTTP/1.1 is
     offered.
     """
-    protocol: Any = partial(Protocol, http2=http2)
-    config = uvicorn.Config(
-        app,
-        interface="asgi3",
-        http=protocol,
-        ws="none",
-        lifespan="off",
-        log_config=None,
-        access_log=False,
-        server_header=False,
-        proxy_headers=False,
-        backlog=4096,
-        timeout_keep_alive=_KEEP_ALIVE_SECONDS,
-    )
+    protocol = partial(Protocol, http2=http2)
+    config = connection.configure(app, http=protocol, backlog=4096, timeout_keep_alive=_KEEP_ALIVE_SECONDS)
     protocols = ("h2", "http/1.1") if http2 else ("http/1.1",)
     tls = connection.secure(config, cert_file, key_file, client_ca_file, proxy_ca_file, tls=options, alpn=protocols)
     if tls is not None:

@@ -20,6 +20,7 @@ from minik8s.cli.dashboard.gateway import Gateway
 from minik8s.cli.dashboard.guard import Guard
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
+from minik8s.componentbase.serving import connection
 from minik8s.kubeclient.rest import ApiError
 from minik8s.net import socketerror
 
@@ -42,15 +43,10 @@ async def dashboard(session: Session, options: DashboardOptions) -> int:
         if options.open and _has_desktop():
             # In a thread, because a browser named by $BROWSER is waited for.
             threading.Thread(target=_open, args=(f"{origin}/{guard.ticket}/",), daemon=True).start()
-        config = uvicorn.Config(
+        config = connection.configure(
             Gateway(session, guard, files),
-            interface="asgi3",
-            lifespan="off",
             ws="wsproto",
             ws_per_message_deflate=False,
-            proxy_headers=False,
-            server_header=False,
-            access_log=False,
             log_level="error",
             timeout_graceful_shutdown=2,
         )

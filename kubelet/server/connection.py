@@ -3,8 +3,6 @@
 import logging
 from typing import Any
 
-import uvicorn
-
 from minik8s.componentbase.options import TlsOptions
 from minik8s.componentbase.serving import connection
 
@@ -24,17 +22,8 @@ def build(
     that send none.
     """
     logging.getLogger("uvicorn.error").setLevel(logging.WARNING)
-    config = uvicorn.Config(
-        app,
-        http=Protocol,
-        ws="none",
-        lifespan="off",
-        log_config=None,
-        access_log=False,
-        server_header=False,
-        date_header=False,
-        timeout_keep_alive=60,
-        timeout_graceful_shutdown=1,
+    config = connection.configure(
+        app, http=Protocol, date_header=False, timeout_keep_alive=60, timeout_graceful_shutdown=1
     )
     connection.secure(config, cert_file, key_file, client_ca_file, tls=tls)
     return connection.Server(config)

@@ -14,7 +14,7 @@ from urllib.parse import parse_qs
 
 from minik8s.componentbase import liveness, upstream
 from minik8s.componentbase.options import Serving
-from minik8s.componentbase.serving.connection import Server, listen, secure
+from minik8s.componentbase.serving.connection import Server, configure, listen, secure
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.util.world import current_world
 
@@ -129,15 +129,7 @@ class HealthServer:
         """Start serving on ``listener``, or on the configured address. Raises OSError, naming the address, if the port
         is taken.
         """
-        import uvicorn
-
-        config = uvicorn.Config(
-            self,
-            log_config=None,
-            access_log=False,
-            lifespan="off",
-            ws="none",
-        )
+        config = configure(self)
         self._secure(config)
         listener = listener or listen(self.host, self.port)
         self.port = listener.getsockname()[1]

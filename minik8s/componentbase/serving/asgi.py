@@ -6,7 +6,7 @@ from typing import Any
 
 import uvicorn.server
 
-from minik8s.componentbase.serving.connection import Protocol
+from minik8s.componentbase.serving.connection import Protocol, configure
 from minik8s.net.httprequest import Headers
 
 
@@ -27,16 +27,7 @@ class _Protocol(Protocol):
 
 def protocol_factory(app: Callable[[Any, Any, Any], Awaitable[None]], idle: int = 5) -> Callable[[], asyncio.Protocol]:
     """Return a factory for ``loop.create_server``. A connection is closed after ``idle`` seconds without a request."""
-    config = uvicorn.Config(
-        app,
-        interface="asgi3",
-        ws="none",
-        lifespan="off",
-        log_config=None,
-        access_log=False,
-        proxy_headers=False,
-        timeout_keep_alive=idle,
-    )
+    config = configure(app, timeout_keep_alive=idle)
     state = uvicorn.server.ServerState()
     return lambda: _Protocol(config, state, {})
 

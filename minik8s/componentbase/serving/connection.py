@@ -197,6 +197,23 @@ class Protocol(HttpToolsProtocol):
         return reader, asyncio.StreamWriter(transport, protocol, reader, loop)
 
 
+def configure(app: Any, **settings: Any) -> uvicorn.Config:
+    """Return uvicorn's configuration for the ASGI application ``app``. ``settings`` are further arguments for it.
+
+    By default the server logs no requests, leaves logging as it is set up, and believes no ``X-Forwarded-`` header.
+    """
+    defaults: dict[str, Any] = {
+        "interface": "asgi3",
+        "ws": "none",
+        "lifespan": "off",
+        "log_config": None,
+        "access_log": False,
+        "server_header": False,
+        "proxy_headers": False,
+    }
+    return uvicorn.Config(app, **defaults | settings)
+
+
 class Server(uvicorn.server.Server):
     """A uvicorn server that sleeps while idle instead of polling for shutdown ten times a second. ``stop`` ends it."""
 
