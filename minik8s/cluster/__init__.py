@@ -10,6 +10,7 @@ imports only those before it:
 - :mod:`.processes`: the parts of :mod:`.supervisor`, a program that running clusters know by this name
 - :mod:`.machines`: tokens and routes for clusters of several hosts
 - :mod:`.providers`: the three ways to run a plan, behind a life cycle and a few small interfaces
+- :mod:`.migrations`: the ordered list of what converts the data of earlier releases
 - :mod:`.operations`: ``up``, ``down``, ``status``, ``backup`` and the other commands
 
 :mod:`.progress` and :mod:`.deadline` serve every long wait.

@@ -21,7 +21,7 @@ from minik8s.util.linux.privileges import outer_user
 BOOTED = Path("/run/systemd/system")
 SYSTEM = Path("/etc/systemd/system")
 
-_RETRY = """\
+RETRY = """\
 After=time-sync.target
 StartLimitIntervalSec=0
 
@@ -29,8 +29,8 @@ StartLimitIntervalSec=0
 Restart=on-failure
 RestartSec=10s
 """
+HEADER = "# Written by mk8s up --boot, removed by mk8s down.\n"
 _UNIT = """\
-# Written by mk8s up --boot, removed by mk8s down.
 [Unit]
 Description=minik8s cluster {name}
 Wants=network-online.target
@@ -83,8 +83,8 @@ def text(home: Home) -> str:
     target = "multi-user.target" if os.geteuid() == 0 else "default.target"
     # Ordered after the cluster's scope, so that at shutdown ExecStop runs before systemd signals the scope.
     own_scope = f"{scope.unit_stem(home)}.scope"
-    return _UNIT.format(
-        name=home.name, environment="\n".join(lines), command=command, target=target, scope=own_scope, retry=_RETRY
+    return HEADER + _UNIT.format(
+        name=home.name, environment="\n".join(lines), command=command, target=target, scope=own_scope, retry=RETRY
     )
 
 
@@ -116,11 +116,8 @@ def enable(home: Home) -> str:
     """Write and enable the cluster's boot unit. Return a message for the user."""
     file = unit(home)
     content = text(home)
-    file.parent.mkdir(parents=True, exist_ok=True)
-    statefile.write(file, os.fsencode(content), mode=0o644)
-    file.chmod(0o644)
     _save_proxies(home)
-    _systemctl("daemon-reload")
+    write(home, content)
     _systemctl("enable", file.name)
     when = (
         "when this machine starts"
@@ -130,23 +127,13 @@ def enable(home: Home) -> str:
     return f"wrote {file}: the cluster comes back {when}; mk8s down removes it"
 
 
-def is_outdated(home: Home) -> bool:
-    """Return whether an earlier release wrote the cluster's unit, which does not retry."""
+def write(home: Home, content: str) -> None:
+    """Replace the cluster's unit, and have systemd read it."""
     file = unit(home)
-    content = os.fsdecode(file.read_bytes()) if os.path.exists(file) else ""
-    return content.startswith(_UNIT.partition("\n")[0]) and "\nRestart=" not in content
-
-
-def update(home: Home) -> bool:
-    """Make a unit of an earlier release retry, and keep the rest of it. Return whether there was such a unit."""
-    if not is_outdated(home):
-        return False
-    file = unit(home)
-    content = os.fsdecode(file.read_bytes())
-    statefile.write(file, os.fsencode(content.replace("\n[Service]\n", f"\n{_RETRY}", 1)), mode=0o644)
+    file.parent.mkdir(parents=True, exist_ok=True)
+    statefile.write(file, os.fsencode(content), mode=0o644)
     file.chmod(0o644)
     _systemctl("daemon-reload")
-    return True
 
 
 def start(home: Home) -> None:

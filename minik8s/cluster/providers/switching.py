@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING
 
 import orjson
 
-from minik8s.api import podnetworks
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning import addonpods
@@ -98,16 +97,6 @@ async def create_additions(objects: "list[Object]", client: "Client") -> None:
             # An interrupted `up` has created it. For a Service, that also reads "its address is allocated".
             if not error.already_exists and "already allocated" not in str(error):
                 raise
-
-
-async def retire_node_routes(client: "Client") -> None:
-    """Delete the binding by which 0.2.0 let kubelets read all Nodes, if none needs it, as our API server does."""
-    bindings = client.resource("rbac.authorization.k8s.io/v1", "clusterrolebindings")
-    found = (await bindings.list(field_selector=f"metadata.name={podnetworks.FORMER_BINDING}"))["items"]
-    if any(map(podnetworks.is_default_binding, found)):
-        nodes = (await client.resource("v1", "nodes").list())["items"]
-        if not any(map(podnetworks.needs_former_binding, nodes)):
-            await bindings.delete(podnetworks.FORMER_BINDING)
 
 
 async def additions(spec: Spec) -> "list[Object]":

@@ -10,6 +10,7 @@ import pytest
 
 from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
+from minik8s.cluster.migrations import bootunit
 from minik8s.cluster.operations.lifecycle import booting, joining
 from minik8s.cluster.processes import boot
 from minik8s.cluster.progress import Progress
@@ -103,21 +104,21 @@ def test_up_updates_an_old_unit_in_a_phase_that_a_dry_run_lists(said, dry_run):
     notes = []
     progress.note = notes.append
     booting.prepare(home, progress, None, is_unchanged=False, dry_run=dry_run)
-    assert boot.is_outdated(home) == dry_run
+    assert bootunit.is_needed(home, None) == dry_run
     assert [note.partition(" make ")[0] for note in notes] == (["boot-unit: would"] if dry_run else [])
 
 
 def test_a_unit_of_an_earlier_release_learns_to_retry_and_keeps_the_rest(said):
     home = Home("shop", said.parent / "home")
-    assert not boot.update(home)
+    assert not bootunit.is_needed(home, None)
     boot.enable(home)
     current = [*boot.unit(home).read_text().splitlines(), "# the user's line"]
     added = ("After=time-sync.target", "StartLimitIntervalSec=0", "Restart=on-failure", "RestartSec=10s")
     boot.unit(home).write_text("\n".join(line for line in current if line not in added))
-    assert boot.update(home)
+    bootunit.run(home, None, Progress(quiet=True))
     assert list(filter(None, boot.unit(home).read_text().splitlines())) == list(filter(None, current))
     assert said.read_text().endswith("daemon-reload\n")
-    assert not boot.update(home)
+    assert not bootunit.is_needed(home, None)
 
 
 def test_a_unit_that_systemd_refuses_to_start_and_stop_is_still_removed(said: Path) -> None:

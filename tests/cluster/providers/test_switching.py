@@ -1,8 +1,6 @@
 """What a switch between our components and upstream's removes."""
 
-from unittest.mock import AsyncMock, Mock
-
-import pytest
+from unittest.mock import Mock
 
 from minik8s.cluster.providers import switching
 from minik8s.cluster.state.home import Home
@@ -25,17 +23,3 @@ def test_only_a_node_whose_kubelet_changes_loses_its_pods(tmp_path, monkeypatch)
     machine.teardown.start_removing_pods.assert_called_once_with(before, home, ["node-2"])
     machine.network.remove_node.assert_called_once_with(before, "node-2")
     machine._delete_nftables_tables.assert_called_once_with(before.namespace("node-3"))
-
-
-@pytest.mark.parametrize(
-    ("group", "kubelet", "is_deleted"),
-    [("system:nodes", "v1.34.3", True), ("system:nodes", "v1.37.0+minik8s", False), ("edited", "v1.34.3", False)],
-)
-async def test_the_former_binding_stays_if_it_is_needed_or_was_edited(group, kubelet, is_deleted):
-    annotations = {"rbac.authorization.kubernetes.io/autoupdate": "true"}
-    binding = {"metadata": {"annotations": annotations}, "subjects": [{"kind": "Group", "name": group}]}
-    node = {"metadata": {}, "status": {"nodeInfo": {"kubeletVersion": kubelet}}}
-    api = AsyncMock()
-    api.list.side_effect = [{"items": [binding]}, {"items": [node]}]
-    await switching.retire_node_routes(Mock(resource=Mock(return_value=api)))
-    assert api.delete.called == is_deleted

@@ -108,8 +108,6 @@ async def _await_stages(
         await hollow.await_nodes(spec, home, plan_, client, deadline, progress)
     async with progress.spinning("waiting for the last processes"):
         await all_healthy(home, plan_.processes, deadline, excused)
-    if has_upstream_api:
-        await switching.retire_node_routes(client)
 
 
 def _report_nodes(spec: Spec, nodes: list[dict[str, Any]], progress: Progress) -> None:

@@ -12,9 +12,9 @@ from collections.abc import Callable
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import validity
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.operations import machines
+from minik8s.cluster.migrations import Stage
+from minik8s.cluster.operations import machines, migrating
 from minik8s.cluster.operations.lifecycle import site, up
-from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.processes import boot, control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_for
@@ -38,7 +38,7 @@ def prepare(
     if not provider_for(home, spec).is_beside_data:  # its containers have their engine's clock and network
         return
     try:
-        site.run(_boot_unit(home, progress), home, progress, dry_run=dry_run)
+        site.run(migrating.phases(Stage.BOOT, home, spec, progress), home, progress, dry_run=dry_run)
     except (ClusterError, OSError) as error:
         progress.note(f"{boot.unit(home)} is not up to date: {error}")
     if dry_run:
@@ -50,19 +50,6 @@ def prepare(
         settingssync.await_external_etcd(spec, progress, timeout or math.inf)
     elif is_unchanged and spec.role.admits_machines:
         _await_machines(home, spec, progress, timeout)
-
-
-def _boot_unit(home: Home, progress: Progress) -> list[Phase]:
-    if not (boot.BOOTED.is_dir() and boot.is_outdated(home)):
-        return []
-
-    def update() -> None:
-        if boot.update(home):
-            progress.done(f"{boot.unit(home)} now tries again if the start fails")
-
-    return [
-        Phase("boot-unit", f"make {boot.unit(home)} try again if the start fails", update, undo=Undo.NOT_JOURNALLED)
-    ]
 
 
 def _await_clock(home: Home, spec: Spec, progress: Progress, timeout: float | None) -> None:
@@ -90,6 +77,7 @@ def _await_machines(home: Home, spec: Spec, progress: Progress, timeout: float |
     with failure.exclusively(home, progress.note):
         spec = Spec.load(home)
         site.run(site.claim(home, spec, progress), home, progress)
+        site.run(migrating.phases(Stage.FILES, home, spec, progress), home, progress)
         up.start(up.UpOptions(home.name), home, spec, progress, network.netns_error())
         ports.release()
     try:

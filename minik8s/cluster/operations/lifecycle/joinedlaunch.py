@@ -2,11 +2,10 @@
 
 from functools import partial
 
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, migrations
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.machines import joinedhost, routing, wireguard
 from minik8s.cluster.machines.supervisor import MODULE
-from minik8s.cluster.operations import layermigration
 from minik8s.cluster.operations.lifecycle import relocation
 from minik8s.cluster.operations.store import rejoin
 from minik8s.cluster.processes import control
@@ -48,8 +47,9 @@ class Actions:
 
     def _claim_directory(self) -> None:
         relocation.claim_joined(self._home, self._spec, self._progress)
+        for migration in migrations.pending(migrations.Stage.FILES, self._home, self._spec):
+            migration.run(self._home, self._spec, self._progress)
         inventory.record_location(self._home)
-        layermigration.run_if_needed(self._progress)
 
     def _reserve_ports(self) -> None:
         spec = self._spec

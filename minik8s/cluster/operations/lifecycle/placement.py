@@ -9,6 +9,8 @@ from functools import partial
 from typing import TypeVar
 
 from minik8s.cluster.host.networking import network, rootless
+from minik8s.cluster.migrations import Stage
+from minik8s.cluster.operations import migrating
 from minik8s.cluster.operations.lifecycle import kindlayout, releases, site
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.planning.options import UpOptions
@@ -44,7 +46,7 @@ def place(options: UpOptions, home: Home, stored: Spec | None, progress: Progres
         releases.select_control_plane(options, progress)
 
     def run_here(netns_error: str) -> _T:
-        prepare([*site.claim(home, stored, progress), *site.layers(progress)])
+        prepare([*site.claim(home, stored, progress), *migrating.phases(Stage.FILES, home, stored, progress)])
         spec = desired_spec(home.name, options, stored, netns_error)
         if stored is None and options.system_pods != "none":
             spec = kindlayout.choose(spec, home, progress, may_use_layout=options.system_pods == "all")

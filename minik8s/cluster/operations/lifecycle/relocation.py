@@ -32,8 +32,7 @@ _RUNTIME_STATE = ("containerd", "nodes/*/native", "nodes/*/docker", "nodes/*/ups
 def needs_claim(home: Home, spec: Spec | None) -> bool:
     """Return whether :func:`claim` may change anything. Raises ClusterError if it would not, and a disk is missing."""
     has_lost_spec = spec is None and any(home.path.glob("etcd/*"))
-    is_unrecorded = spec is not None and not (home.path / origin.LOCATION).exists()
-    if has_lost_spec or is_unrecorded or origin.former(home.path) or (home.path / _COPYING).exists():
+    if has_lost_spec or origin.former(home.path) or (home.path / _COPYING).exists():
         return True
     contents = inventory.Inventory(home)
     contents.require_data()
@@ -62,8 +61,6 @@ def _claim(
     former = origin.former(home.path)
     if not former:
         _claim_data(home, progress)
-        if spec and not (home.path / origin.LOCATION).exists():
-            _adopt_unrecorded(home, spec, rewrites_store=rewrites_store)
         if spec is None and any(home.path.glob("etcd/*")) and not home.processes_recorded():
             inventory.begin_relocation(home)  # cluster.json was lost, so the subnet and the ports may change
         return
@@ -162,14 +159,6 @@ def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
     if changes or peers_changed:
         aside = datadirs.rebuild(home, spec, contents.source, changes, rewinds=False)
         progress.done(f"updated the store for this folder, subnet and ports; the previous one is kept in {aside}")
-
-
-def _adopt_unrecorded(home: Home, spec: Spec, *, rewrites_store: bool) -> None:
-    """Prepare a directory of an earlier version, which may have been copied or moved without a trace."""
-    spec.name = home.name
-    is_stopped = not home.processes_recorded()
-    if is_stopped and rewrites_store and any(home.path.glob("nodes/*/local-volumes/*")):
-        inventory.begin_relocation(home)  # the volumes' stored paths show whether it was moved
 
 
 def _forget_processes(home: Home) -> None:

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from functools import partial
 
-from minik8s.cluster.operations import layermigration
 from minik8s.cluster.operations.lifecycle import orphans, relocation
 from minik8s.cluster.operations.lifecycle.down import remove_orphan
 from minik8s.cluster.operations.workflow import runner
@@ -12,7 +11,6 @@ from minik8s.cluster.operations.workflow.runner import Phase, Step, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.images import imagecache
 
 
 def predecessor(home: Home, progress: Progress) -> list[Phase]:
@@ -32,14 +30,6 @@ def claim(home: Home, stored: Spec | None, progress: Progress) -> list[Phase]:
         return []
     description = f"make {home.path} independent of any place from which it was copied or moved"
     return [Phase("claim", description, partial(relocation.claim, home, stored, progress), undo=Undo.KEEP)]
-
-
-def layers(progress: Progress) -> list[Phase]:
-    """Return the phase that migrates an earlier release's layers. Run it in the cluster's user namespace."""
-    if not imagecache.needs_migration():
-        return []
-    description = "check the pulled layers, and move them to the data directory"
-    return [Phase("layers", description, partial(layermigration.run_if_needed, progress), undo=Undo.NOT_JOURNALLED)]
 
 
 def run(

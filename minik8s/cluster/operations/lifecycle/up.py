@@ -7,6 +7,8 @@ clusters have. A ``Provider`` lists those of the launch, and runs the cluster's 
 from dataclasses import dataclass, replace
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.migrations import Stage
+from minik8s.cluster.operations import migrating
 from minik8s.cluster.operations.lifecycle import aftermath, extras, placement, site
 from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.operations.phases.start import Start
@@ -90,6 +92,7 @@ def _run(startup: Startup) -> Result:
         *sharing.after_launch,
         *settings.after_launch,
         start.wait,
+        *migrating.phases(Stage.OBJECTS, startup.home, startup.stored, startup.progress),
         *settings.once_usable,
         *sharing.once_usable,
     ]

@@ -9,18 +9,19 @@ the other version's code may be gone.
 import copy
 import signal
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import layermigration
+from minik8s.cluster.migrations import Stage
+from minik8s.cluster.operations import migrating
 from minik8s.cluster.operations.lifecycle import placement
 from minik8s.cluster.operations.lifecycle.up import UpOptions, start
-from minik8s.cluster.operations.nodes import settingssync
 from minik8s.cluster.operations.phases import editedflags, reconfiguration, verify
 from minik8s.cluster.operations.workflow import runner
 from minik8s.cluster.operations.workflow.journal import UPGRADE, Journal
-from minik8s.cluster.operations.workflow.runner import Phase
+from minik8s.cluster.operations.workflow.runner import Phase, Step
 from minik8s.cluster.processes import boot
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Data, Handle, Lifecycle
@@ -28,8 +29,7 @@ from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk, failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import JoinedControlPlane, Kubeadm, Origin
-from minik8s.images import imagecache
+from minik8s.cluster.state.variants import Kubeadm
 
 
 def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = False, verifies: bool = True) -> None:
@@ -92,17 +92,17 @@ def _preparation(provider: Lifecycle, journal: Journal, progress: Progress) -> P
 def _follow_ups(provider: Data, progress: Progress) -> Iterator[Phase]:
     home = provider.home
     spec = provider.spec
-    if provider.is_beside_data and imagecache.needs_migration():
-        # After the kubelets, which mount the new place on nodes that have their own file system.
-        migrate = partial(
-            placement.with_network_rights, home, spec, None, lambda _: layermigration.run_if_needed(progress)
-        )
-        yield Phase("layers", "check the pulled layers, and move them to the data directory", migrate)
-    if boot.BOOTED.is_dir() and boot.unit(home).exists():
+    if provider.is_beside_data:
+        # After the kubelets, which mount the layers' new place on nodes that have their own file system.
+        for phase in migrating.phases(Stage.FILES, home, spec, progress):
+            yield replace(phase, run=partial(_in_user_namespace, home, spec, phase.run))
+    yield from migrating.phases(Stage.OBJECTS, home, spec, progress)
+    if boot.BOOTED.is_dir() and boot.unit(home).exists():  # written anew, it needs no migration
         yield Phase("boot-unit", "make the boot unit run this version", lambda: progress.done(boot.enable(home)))
-    if isinstance(spec.role, Origin | JoinedControlPlane):  # an earlier release shared too many files
-        description = "give the other machines the settings in this version's form"
-        yield Phase("publish", description, lambda: settingssync.share(Spec.load(home), home, progress))
+
+
+def _in_user_namespace(home: Home, spec: Spec, step: Step) -> None:
+    placement.with_network_rights(home, spec, None, lambda _: step())
 
 
 def _verification(spec: Spec, journal: Journal, progress: Progress) -> Iterator[Phase]:
