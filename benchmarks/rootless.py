@@ -18,6 +18,7 @@ from collections.abc import Iterator
 
 from benchmarks import tables
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 from minik8s.testing import Cluster
 from tests.ports import free_ports
 
@@ -136,7 +137,7 @@ def main() -> None:
         _running(*_PYTHON, "serve", machine_port),
         _running(*_PASTA_WITHOUT_PORTS, "-t", pasta_port, "--", *_PYTHON, "serve", pasta_port),
     ):
-        if not Spec.load(cluster.home).rootless:
+        if not isinstance(Spec.load(cluster.home).network, Rootless):
             sys.exit("this machine does not allow a rootless cluster; see mk8s doctor")
         node_port = str(_start_pod(cluster))
 

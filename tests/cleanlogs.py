@@ -83,7 +83,7 @@ def finish(home):
 def _check_new_lines(cluster):
     lengths = _lengths_read.setdefault(cluster, defaultdict(int))
     logs = {file.stem: file.read_bytes() for file in cluster.home.logs.glob("*.log")}
-    if "layout" in cluster.own.spec.settings:  # its control plane runs in pods
+    if cluster.own.spec.config.layout:  # its control plane runs in pods
         logs |= {name: cluster.log_file(name).read_bytes() for name in cluster.components if name not in logs}
     for name, content in logs.items():
         check(name, content[lengths[name] :].decode(errors="replace"))
@@ -103,7 +103,7 @@ def pytest_runtest_call(item):
     cluster = item.funcargs.get("cluster") if uses_cluster_fixture(item) else None
     if not getattr(cluster, "own", None):
         return (yield)
-    if item.nodeid.startswith(_FAULT_TESTS) or cluster.own.spec.settings.get("fault-injection"):
+    if item.nodeid.startswith(_FAULT_TESTS) or cluster.own.spec.config.fault_injection:
         _disturbed.add(cluster)
     with pytest.MonkeyPatch.context() as patch:
         for name in _FAULT_METHODS:

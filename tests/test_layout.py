@@ -11,7 +11,6 @@ from minik8s import TOP_LEVEL
 from minik8s.checkout import source_path
 from minik8s.images import layout
 from tests.conftest import REPOSITORY
-from tests.typedmodel import old_spellings
 
 MAX_COLUMNS = 120
 #: Their job is to reach into other packages.
@@ -88,34 +87,6 @@ def test_all_source_follows_the_layout_rules():
         source = (REPOSITORY / path).read_text()
         violations += [f"{path}:{number}: {fix}" for number, fix in layout_violations(source, folder)]
     assert not violations, "\n".join(violations)
-
-
-def test_only_the_typed_model_says_what_a_cluster_is():
-    # The last two stand for other people's programs, which pass stored settings to the fixtures.
-    exempt = ("minik8s/cluster/state/", "benchmarks/", "tests/")
-    sources = {path: (REPOSITORY / path).read_text() for path in checked_files() if not str(path).startswith(exempt)}
-    users = {path: source for path, source in sources.items() if re.search(r"minik8s\.(cluster|testing)\b", source)}
-    found = [f"{path}:{number}: {text}" for path, source in users.items() for number, text in old_spellings(source)]
-    assert not found, "use spec.config or a variant of minik8s/cluster/state/variants.py:\n" + "\n".join(found)
-
-
-@pytest.mark.parametrize(
-    ("source", "count"),
-    [
-        ("spec.settings.get('hosts')", 1),
-        ("spec.bridged and not spec.rootless", 2),
-        ("spec.config.as_stored()['hosts']", 1),
-        ("values['pod-subnet']", 1),
-        ("wanted: Settings = {'hosts': []}", 1),
-        ("replace(spec, bridged=True)", 1),
-        ("UpOptions(settings={'hosts': []})", 1),
-        ("UpOptions(settings=config.as_stored())", 0),
-        ("spec.role.admits_machines and spec.config.hosts", 0),
-        ("podnetwork.settings(config)", 0),
-    ],
-)
-def test_old_spellings_of_the_model_are_recognized(source, count):
-    assert len(list(old_spellings(source))) == count
 
 
 def test_only_the_images_package_spells_the_names_on_disk():

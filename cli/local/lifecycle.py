@@ -116,7 +116,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
         options.name,
         *shape,
         options.timeout or None,
-        settings=config.as_stored(),
+        config=config,
         endpoint=options.container_runtime_endpoint,
         hollow_nodes=flags.hollow_nodes,
         upstream=up_config.upstream(options),

@@ -91,10 +91,9 @@ class Cluster:
     def __init__(
         self, *, context: str = "", config: str | os.PathLike[str] = "", faults: bool = False, **options: Any
     ) -> None:
+        settings = ClusterConfig.load(options.pop("settings", {}))
         if faults:
-            requested = ClusterConfig(options.get("settings")).copy()
-            requested.fault_injection = True
-            options["settings"] = requested.as_stored()
+            settings.fault_injection = True
         self._background = BackgroundLoop()
         self.namespace = "default"
         self.own: temporary.Temporary | None = None
@@ -105,9 +104,10 @@ class Cluster:
                 self._kept = temporary.create_home()  # holds the credentials, and is removed when this process ends
                 self.kubeconfig = external.kubeconfig(context, self._kept.folder)
             else:
+                requested = UpOptions(**options, config=settings)
                 # `up` runs its own event loop; a separate thread leaves the caller's loop untouched.
                 with ThreadPoolExecutor(1) as thread:
-                    self.own, manifests = thread.submit(_start, os.fspath(config), UpOptions(**options)).result()
+                    self.own, manifests = thread.submit(_start, os.fspath(config), requested).result()
                 self.kubeconfig = self.own.home.kubeconfig
                 self._kept = self.own.kept
             self.client = Client(Config.from_kubeconfig(str(self.kubeconfig)), user_agent="mk8s-testing")

@@ -130,7 +130,7 @@ def test_flags_override_the_environment_and_the_file(kind, monkeypatch, flags, v
     kind("build node-image 1.34.3")
     kind(f"create cluster --provider supervisor --config c.yaml {flags}")
     [options] = requests
-    assert options.settings["names"] == [f"{name}-control-plane", f"{name}-worker"]
+    assert options.config.node_names == [f"{name}-control-plane", f"{name}-worker"]
     assert options.kubernetes_version == version
 
 

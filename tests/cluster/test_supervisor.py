@@ -18,7 +18,7 @@ from minik8s.cluster.operations.lifecycle.upgrade import kill_supervisor
 from minik8s.cluster.processes import control
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 from tests.ports import free_port
 from tests.waiting import eventually, stretched
 
@@ -90,7 +90,7 @@ def test_a_killed_process_is_started_again(toys: Toys) -> None:
 def test_an_upstream_binary_is_run_restarted_replaced_and_removed_like_a_module(toys: Toys) -> None:
     script = 'echo "started without a proxy for $NO_PROXY"; exec sleep 1000'
     toys.plan({"name": "a", "module": "", "program": "/bin/sh", "flags": ["-c", script]})
-    Spec(toys.home.name, settings={"subnet": "172.30.0.0/16"}).save(toys.home)
+    stored_spec(toys.home.name, settings={"subnet": "172.30.0.0/16"}).save(toys.home)
     toys.start()
 
     def started(times: int) -> pidfile.Record:

@@ -10,6 +10,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.planning.config.files import api_server, patches, registration
+from tests.cluster.specs import stored_spec
 
 K3D = "apiVersion: k3d.io/v1alpha5\n"
 KUBELET = {"kind": "KubeletConfiguration"}
@@ -119,6 +120,6 @@ def test_a_plain_user_gets_a_new_docker_cluster_without_services_only_by_choice(
 
     with pytest.raises(ClusterError, match=r"no cluster DNS.*--provider compose"):
         runtime()
-    assert runtime(Spec("shop", runtime="docker", bridged=False)) == "docker"
+    assert runtime(stored_spec("shop", runtime="docker", bridged=False)) == "docker"
     monkeypatch.setenv(unsupported.VARIABLE, "1")
     assert runtime() == "docker"

@@ -5,6 +5,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import faults
 from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.variants import Rootless
 from tests.e2e.plain_user import prefix  # noqa: F401
 from tests.e2e.running import Running, eventually
 
@@ -31,7 +32,7 @@ def kubelet_answers(local, timeout):
 
 def test_faults_take_effect_show_in_status_and_end_with_up_or_down(local):
     local.up()
-    assert local.spec.rootless == bool(local.prefix)
+    assert isinstance(local.spec.network, Rootless) == bool(local.prefix)
     before = local.record("scheduler")
     assert "there is no component 'sheduler'" in local.mk8s("kill", "scheduler", "sheduler", check=False).stderr
     assert before.alive

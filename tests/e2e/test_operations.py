@@ -177,7 +177,7 @@ def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(
     guarded, lan, scenario, command, phase, fault
 ):
     folder = guarded.parent.parent
-    flags = guarded.spec.settings.get("flags", {})
+    flags = guarded.spec.config.flags
     (folder / "cluster.yaml").write_text(json.dumps({"flags": {"apiserver": {"max-requests-inflight": next(_limits)}}}))
     machine, arguments = scenario
     faulty = [
@@ -214,7 +214,7 @@ def test_the_cluster_serves_after_a_fault_or_after_the_command_is_repeated(
     elif command == "up":  # it is stopped as before or, if its store answered, runs with the advice to do this
         guarded.up()
     elif command.startswith("up"):
-        assert guarded.spec.settings.get("flags", {}) == flags
+        assert guarded.spec.config.flags == flags
     is_restored = (
         command.startswith("backup") and fault == "kill" and phase not in ("unpack", "derive", "record-workloads")
     )

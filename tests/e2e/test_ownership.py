@@ -215,7 +215,7 @@ class Machine:
         cluster = self._new_cluster()
         self.models.append(Model(cluster, notes))
         cluster.mk8s("backup", "restore", str(file), "--name", cluster.name)
-        assert "keys.json" not in json.dumps(cluster.spec.settings)
+        assert "keys.json" not in json.dumps(cluster.spec.config.save())
 
     def purge(self, model: Model) -> None:
         model.cluster.down("--purge")

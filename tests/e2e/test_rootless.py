@@ -186,7 +186,7 @@ def test_the_fixture_sees_a_rootless_cluster_healthy(prefix: tuple[str, ...], tm
         "from minik8s.cluster.state.spec import Spec\n"
         "from minik8s.testing import Cluster\n"
         "with Cluster() as cluster:\n"
-        "    assert Spec.load(cluster.home).rootless\n"
+        "    assert Spec.load(cluster.home).as_dict()['rootless']\n"
         "    cluster.wait_until(lambda: cluster.status().healthy, timeout=60)\n"
     )
     environment = Running(tmp_path, "fixture").environment

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
+from minik8s.cluster.state.variants import HostBridge, MachineNetwork
 
 #: Where a socket listens. The first three are in the machine's network, and the last in a namespace of the cluster.
 LOOPBACK = "loopback"
@@ -131,7 +132,7 @@ def of_cluster(home: Home, machine: int | None = None) -> set[Listener]:
     processes = {record.pid: name for name, record in records.items() if record}
     if containerd := records.get("containerd"):
         processes |= family(containerd.pid, "containerd")
-    is_routed = (spec.bridged and not spec.rootless) or "joined" in spec.settings
+    is_routed = isinstance(spec.network, HostBridge | MachineNetwork)
     return listeners(processes, machine or os.getpid(), (f"{spec.prefix}.0.0/24", SERVICE_CIDR) if is_routed else ())
 
 

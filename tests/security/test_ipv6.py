@@ -41,7 +41,7 @@ def clusters(machine: FakeHost) -> Iterator[tuple[Spec, Spec]]:
     eventually(lambda: run("ip", "-6", "route", "show", "default"), "a default route", 10)
     made = cluster("mine", nodes=2, slot=28), cluster("other", nodes=1, slot=29)
     for spec in made:
-        spec.settings["dual"] = True
+        spec.config.dual = True
         network.ensure(spec, f"/tmp/{spec.name}")
     yield made
     for spec in made:

@@ -29,8 +29,8 @@ from minik8s.cluster.machines.tokens import read_network_config, read_workers_se
 from minik8s.cluster.planning import joined
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import SERVICE_CIDR, SLOTS, JoinedSettings, Spec, others
-from minik8s.cluster.state.variants import MachineNetwork
+from minik8s.cluster.state.spec import SERVICE_CIDR, SLOTS, Spec, others
+from minik8s.cluster.state.variants import JoinedControlPlane, MachineNetwork, Worker
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
 from minik8s.util import wait
 from minik8s.util.errors import error_text
@@ -58,17 +58,10 @@ async def bootstrap_node(home: Home, place: JoinTarget, token: str, certificate_
 
     With a ``certificate_key`` the host joins as a control plane.
     """
-    joined_settings: JoinedSettings = {
-        "server": place.server,
-        "first": place.first,
-        "address": _source_address(place.first),
-        "pods": "",
-        "dns": "",
-    }
     spec = Spec.create(home.name, MachineNetwork(), ClusterConfig())
     network.choose_filter_program(spec)
     spec.config.node_names = [place.node]
-    spec.config.joined = joined_settings
+    spec.config.joined = Worker(place.server, place.first, _source_address(place.first))
     if place.kubelet_flags:
         spec.config.flags = {f"kubelet-{place.node}": place.kubelet_flags}
     spec.ports = {endpoint: ports.choose(preferred, ()) for endpoint, preferred in joined.ports(place.node).items()}
@@ -149,7 +142,7 @@ async def _bootstrap_control_plane(client: Client, home: Home, spec: Spec, key: 
         )
     spec.ports |= {endpoint: ports.choose(preferred, ()) for endpoint, preferred in joined.control_ports(node).items()}
     spec.ports["apiserver-0"] = port
-    spec.joined.earlier_members = ""  # marks this host as a control plane, which decides its certificates
+    spec.config.joined = JoinedControlPlane(**vars(spec.joined))  # its role decides its certificates
     provisional = joinedhost.ensure_certificates(spec, home)
     async with _client_as(client, home, "admin") as authenticated:
         planes = await controlplanes.listed(authenticated)

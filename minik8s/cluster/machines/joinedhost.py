@@ -15,7 +15,8 @@ from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.joined import is_control_plane, local_view, plan
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import API_BALANCER, Spec
+from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import API_BALANCER
 from minik8s.kubeclient import Client, Config
 from minik8s.kubeclient.config import kubeconfigfile
 from minik8s.util import wait

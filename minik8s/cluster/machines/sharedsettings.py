@@ -26,17 +26,17 @@ from minik8s.cluster.planning import flagfiles, machine
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.processes import flagcheck
-from minik8s.cluster.state.config import ClusterConfig
+from minik8s.cluster.state.config import stored_key
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
 KEY = "/minik8s/settings"
-EXTERNAL_ETCD = ClusterConfig.external_etcd.key
+EXTERNAL_ETCD = stored_key("external_etcd")
 _ENCODED_KEY = base64.b64encode(KEY.encode()).decode()
 _FLAGS = "flags."
-_PLAIN = [name for name in machine.CLUSTER_SETTINGS if name not in ("flags", EXTERNAL_ETCD)]
+_PLAIN = [stored_key(name) for name in machine.CLUSTER_SETTINGS if name not in ("flags", "external_etcd")]
 _FOR_WORKERS = ("flags.kubelet", "flags.proxy", *(name for name in _PLAIN if name not in ("hosts", "snapshots")))
 _TIMEOUT = 3.0
 _LOCK_KEY = base64.b64encode(b"/minik8s/settings-turn").decode()

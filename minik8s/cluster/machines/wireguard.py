@@ -40,7 +40,8 @@ from minik8s.cluster.machines import iproute
 from minik8s.cluster.machines.topology import Topology, annotation, meshed
 from minik8s.cluster.planning.addons import WIREGUARD_PORT
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec, WireGuardSettings
+from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import WireGuardSettings
 from minik8s.util.host import statefile
 
 #: Node annotations: the host's public key, and its address for direct peers.

@@ -11,7 +11,8 @@ from minik8s.cluster.planning.addons import router_address
 from minik8s.cluster.planning.parts import API, Plan, Process
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import API_BALANCER, Spec
+from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import API_BALANCER
 
 
 def servers_file(home: Home) -> Path:

@@ -14,8 +14,8 @@ from minik8s.cluster.planning.parts import Plan, Process
 from minik8s.cluster.planning.plan import add_node, flags_of
 from minik8s.cluster.planning.plan import plan as cluster_plan
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import API_BALANCER, Spec
-from minik8s.cluster.state.variants import AGENT_PORT, HostBridge
+from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import AGENT_PORT, API_BALANCER, HostBridge
 
 
 class JoinedNodeSpec(Spec):

@@ -9,26 +9,25 @@ from pathlib import Path
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster.planning import joined
 from minik8s.cluster.planning.joined import is_control_plane as is_control_plane
-from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
 
 #: Of ``flags``, only those of whole components are the cluster's.
 CLUSTER_SETTINGS = (
-    ClusterConfig.flags.key,
-    ClusterConfig.replaced_flags.key,
-    ClusterConfig.hosts.key,
-    ClusterConfig.validity.key,
-    ClusterConfig.snapshots.key,
-    ClusterConfig.proxy_mode.key,
-    ClusterConfig.disabled_addons.key,
-    ClusterConfig.ingress_stand_in.key,
-    ClusterConfig.trusted_proxies.key,
-    ClusterConfig.publish_services.key,
-    ClusterConfig.fault_injection.key,
-    ClusterConfig.wireguard.key,
-    ClusterConfig.external_etcd.key,
+    "flags",
+    "replaced_flags",
+    "hosts",
+    "validity",
+    "snapshots",
+    "proxy_mode",
+    "disabled_addons",
+    "ingress_stand_in",
+    "trusted_proxies",
+    "publish_services",
+    "fault_injection",
+    "wireguard",
+    "external_etcd",
 )
 
 

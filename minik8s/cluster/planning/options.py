@@ -3,14 +3,14 @@
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from minik8s.cluster.state.spec import Configured, Settings
+from minik8s.cluster.state.config import ClusterConfig
 
 
 @dataclass
-class UpOptions(Configured):
+class UpOptions:
     """The options of ``mk8s up``. None keeps an existing cluster's value, or takes the default.
 
-    - ``settings`` override the stored settings key by key. ``config`` is their typed view.
+    - ``config`` overrides the stored settings one by one.
     - ``parent`` is the home of a temporary cluster (:mod:`lifecycle.temporary`), which avoids the standard ports.
     - ``adopt_running`` adopts running processes of another version, even if their flags differ.
     - ``upstream`` changes the setting of that name entry by entry; an empty path selects our component again.
@@ -30,7 +30,7 @@ class UpOptions(Configured):
     runtime: str | None = None
     api_port: int | None = None
     timeout: float | None = None
-    settings: Settings = field(default_factory=Settings)
+    config: ClusterConfig = field(default_factory=ClusterConfig)
     parent: Path | None = None
     endpoint: str | None = None
     adopt_running: bool = False

@@ -23,8 +23,8 @@ from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import API_BALANCER, Spec
-from minik8s.cluster.state.variants import Origin
+from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import API_BALANCER, Origin
 from minik8s.kubeclient.transport.blocking import BlockingClient, SocketResponse
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.net.httprequest import encode_head

@@ -1,52 +1,21 @@
-"""The typed view of a cluster's settings: ``spec.config``, and ``options.config`` for those that ``up`` requests.
+"""A cluster's settings: ``spec.config``, and ``options.config`` for those that ``up`` requests.
 
-Reading an absent setting gives its default, and stores nothing. So assign a whole value to change one, and ``del``
-it to get the default again::
+A setting is either *given* or has its default. Only those that are given are stored, and only they replace others in a
+merge. So assign a whole value to change one, and ``del`` it to get the default again::
 
     spec.config.hosts = [*spec.config.hosts, "example.org"]
     del spec.config.subnet
 
-The settings that decide what kind of cluster it is are written here, and read through :mod:`.variants`.
+The *stored form* is that of ``cluster.json``, of the journals, and of what machines share. Every release reads it, so
+its keys never change. Only the second half of this module knows them.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Generic, NamedTuple, Self, TypeVar, overload
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, NamedTuple, dataclass_transform
 
 from minik8s.api import proxymodes
 from minik8s.cluster import ClusterError
-from minik8s.cluster.state.settings import JoinedSettings, Settings
-
-_T = TypeVar("_T")
-
-
-class Setting(Generic[_T]):
-    """An attribute that is stored under ``key``. The class has the setting, as in ``ClusterConfig.hosts.key``."""
-
-    def __init__(self, key: str, default: Callable[[], _T]) -> None:
-        self.key = key
-        self._default = default
-
-    @overload
-    def __get__(self, view: None, owner: type) -> Self: ...
-    @overload
-    def __get__(self, view: "View", owner: type) -> _T: ...
-    def __get__(self, view: "View | None", owner: type) -> Self | _T:
-        if view is None:
-            return self
-        return view._stored[self.key] if self.key in view._stored else self._default()  # noqa: SLF001
-
-    def __set__(self, view: "View", value: _T) -> None:
-        view._stored[self.key] = value  # noqa: SLF001
-
-    def __delete__(self, view: "View") -> None:
-        view._stored.pop(self.key, None)  # noqa: SLF001
-
-
-class View:
-    """Reads and writes a part of ``cluster.json`` in place, through its :class:`Setting` attributes."""
-
-    def __init__(self, stored: Any) -> None:
-        self._stored: dict[str, Any] = stored
+from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
 
 
 class PortMapping(NamedTuple):
@@ -59,65 +28,126 @@ class PortMapping(NamedTuple):
     node_port: int
 
 
-class ClusterConfig(View):
-    """The optional parts of a spec. :data:`.settings.Settings` describes each."""
+@dataclass_transform(kw_only_default=True)
+class _Sparse:
+    """Like a dataclass, but an instance holds only the fields that were given. The class has the defaults."""
 
-    # Nodes
-    node_names = Setting[Sequence[str]]("names", list)
-    removed_nodes = Setting[Sequence[str]]("removed", list)
-    registrations = Setting[Mapping[str, dict[str, Any]]]("nodes", dict)
-    hollow = Setting[Mapping[str, str]]("hollow", dict)
+    def __init__(self, **given: Any) -> None:
+        for name, value in given.items():
+            setattr(self, name, value)
 
-    # Components
-    flags = Setting[Mapping[str, list[str]]]("flags", dict)
-    replaced_flags = Setting[Sequence[str]]("replaced-flags", list)
-    file_versions = Setting[Mapping[str, str]]("file-versions", dict)
-    upstream = Setting[Mapping[str, str]]("upstream", dict)
-    fault_injection = Setting("fault-injection", bool)
-    proxy_mode = Setting("proxy", lambda: proxymodes.IPTABLES.name)
-    validity = Setting[float]("validity", lambda: 365 * 86_400)
-    snapshots = Setting[Mapping[str, float]]("snapshots", dict)
+    def __setattr__(self, name: str, value: object) -> None:
+        getattr(type(self), name)  # raises for a misspelt name, which would be stored
+        vars(self)[name] = value
 
-    # Add-ons
-    disabled_addons = Setting[Sequence[str]]("disabled-addons", list)
-    addon_pods = Setting("addon-pods", bool)
-    ingress_stand_in = Setting("ingress-stand-in", lambda: True)
-    trusted_proxies = Setting[Sequence[str]]("ingress-trusted-proxies", list)
+    def __delattr__(self, name: str) -> None:
+        vars(self).pop(name, None)
 
-    # Addresses. A range is empty unless it was chosen; the spec has those that are in effect.
-    subnet = Setting("subnet", str)
-    pod_subnet = Setting("pod-subnet", str)
-    service_subnet = Setting("service-subnet", str)
-    service_subnet6 = Setting("service-subnet6", str)
-    dual = Setting("dual", bool)
-    own_cni = Setting("own-cni", bool)
-    hosts = Setting[Sequence[str]]("hosts", list)
-    publish_services = Setting("publish-services", bool)
-    _published = Setting[list[list[Any]]]("published", list)
+    def __contains__(self, name: str) -> bool:
+        getattr(type(self), name)
+        return name in vars(self)
 
-    # Several machines
-    machines = Setting("machines", bool)
-    store_address = Setting("store", str)
-    joined = Setting[JoinedSettings | None]("joined", lambda: None)
-    wireguard = Setting("wireguard", bool)
-    synced = Setting[Mapping[str, list[str]]]("synced", dict)
+    def __bool__(self) -> bool:
+        return bool(vars(self))
 
-    # The store and the layout
-    external_etcd = Setting[Mapping[str, Any]]("store-elsewhere", dict)
-    layout = Setting("layout", str)
-    compose = Setting[Mapping[str, str]]("compose", dict)
-    kind = Setting[Mapping[str, str]]("kind", dict)
+    def __eq__(self, other: object) -> bool:
+        return type(other) is type(self) and vars(self) == vars(other)
 
-    def __init__(self, stored: Settings | None = None) -> None:
-        super().__init__({} if stored is None else stored)
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({', '.join(f'{name}={value!r}' for name, value in vars(self).items())})"
 
-    @property
-    def published(self) -> Sequence[PortMapping]:
-        return [PortMapping(*mapping) for mapping in self._published]
+    def given(self) -> set[str]:
+        """Return the names of the fields that were given."""
+        return set(vars(self))
 
-    @published.setter
-    def published(self, mappings: Sequence[PortMapping]) -> None:
-        self._published = [list(mapping) for mapping in mappings]
+
+class ClusterConfig(_Sparse):
+    """The optional parts of a spec."""
+
+    # -- nodes --
+
+    #: In order. Later nodes are node-4, node-5 ...
+    node_names: Sequence[str] = []
+    #: Their numbers stay reserved.
+    removed_nodes: Sequence[str] = []
+    #: Node -> its labels and taints.
+    registrations: Mapping[str, dict[str, Any]] = {}
+    #: The hollow kubelet's flags, by name. ``nodes`` is the total of all its processes.
+    hollow: Mapping[str, str] = {}
+
+    # -- components --
+
+    #: A component, a process, ``upstream`` or ``upstream-COMPONENT`` -> its extra flags.
+    flags: Mapping[str, list[str]] = {}
+    #: The flags whose value in :attr:`flags` replaces the plan's, and does not add to it.
+    replaced_flags: Sequence[str] = []
+    #: A flag with its path -> the version of that file at the last ``up``.
+    file_versions: Mapping[str, str] = {}
+    #: A component or process -> the upstream binary that runs in its place.
+    upstream: Mapping[str, str] = {}
+    #: The API servers serve ``/debug/faults``.
+    fault_injection: bool = False
+    proxy_mode: str = proxymodes.IPTABLES.name
+    #: The lifetime of certificates, in seconds.
+    validity: float = 365 * 86_400
+    #: The fields ``interval`` and ``keep``, as far as the cluster file sets them.
+    snapshots: Mapping[str, float] = {}
+
+    # -- add-ons --
+
+    #: The fields of the cluster file's ``addons`` that are false.
+    disabled_addons: Sequence[str] = []
+    #: DNS and the volume provisioner run in pods.
+    addon_pods: bool = False
+    #: The ingress controller serves the classes nginx and traefik.
+    ingress_stand_in: bool = True
+    #: The CIDRs whose ``X-Forwarded-`` headers the ingress controller believes.
+    trusted_proxies: Sequence[str] = []
+
+    # -- addresses: a range is empty unless it was chosen, and the spec has those that are in effect --
+
+    #: The /16 that takes the place of the slot's.
+    subnet: str = ""
+    #: The pods' IPv4 range, if it is not the upper half of the subnet.
+    pod_subnet: str = ""
+    service_subnet: str = ""
+    service_subnet6: str = ""
+    #: IPv6 as well as IPv4.
+    dual: bool = False
+    #: The user installs the pod network, and the nodes are not Ready until then.
+    own_cni: bool = False
+    #: The API server's names and addresses for other machines.
+    hosts: Sequence[str] = []
+    #: Ingresses and Services answer at the machines' own addresses.
+    publish_services: bool = False
+    published: Sequence[PortMapping] = []
+
+    # -- several machines --
+
+    #: Other machines may join.
+    machines: bool = False
+    #: The address at which other control planes reach this machine's store members.
+    store_address: str = ""
+    #: This machine's role, if it joined.
+    joined: Worker | JoinedControlPlane | None = None
+    #: Machines that join use WireGuard.
+    wireguard: bool = False
+    #: A shared setting -> the digests of the cluster's value and of ours (:mod:`machines.sharedsettings`).
+    synced: Mapping[str, list[str]] = {}
+
+    # -- the store and the layout --
+
+    #: The API server's flags for an external etcd.
+    external_etcd: Mapping[str, Any] = {}
+    #: ``kubeadm``: nodes have their own files, and the store and the control plane run in pods.
+    layout: str = ""
+    #: Compose runs the cluster, with these variables.
+    compose: Mapping[str, str] = {}
+    #: ``mk8s kind`` created the cluster: its ``name`` there, its ``directory`` then, and ``host-paths``.
+    kind: Mapping[str, str] = {}
+
+    #: What a newer version has stored, kept in case that version runs again.
+    unknown: Mapping[str, Any] = {}
 
     @property
     def chosen_proxy_mode(self) -> proxymodes.Mode:
@@ -133,53 +163,115 @@ class ClusterConfig(View):
     @property
     def gives_flags(self) -> bool:
         """Whether the components' flags are given, as every cluster file gives them, even if there are none."""
-        return ClusterConfig.flags in self
+        return "flags" in self
 
     @property
     def uses_hollow_nodes(self) -> bool:
         """Whether hollow nodes are configured, even if only with their defaults."""
-        return ClusterConfig.hollow in self
+        return "hollow" in self
 
     @property
     def was_synced(self) -> bool:
         """Whether this machine has ever agreed with the settings in the cluster's store."""
-        return ClusterConfig.synced in self
+        return "synced" in self
 
-    # -- all settings at once, to merge, compare and send them --
-
-    def __contains__(self, setting: Setting[Any]) -> bool:
-        return setting.key in self._stored
-
-    def __bool__(self) -> bool:
-        return bool(self._stored)
-
-    def __eq__(self, other: object) -> bool:
-        return isinstance(other, ClusterConfig) and self._stored == other._stored
+    def part_from_others(self, *, keeps_address: bool) -> None:
+        """Drop the settings that tie a restored control plane to the saved cluster's store."""
+        if self.joined:
+            self.joined.joined_through = ""
+            self.joined.votes = True
+        elif not keeps_address:
+            del self.store_address
 
     def __or__(self, other: "ClusterConfig") -> "ClusterConfig":
-        """Return a new configuration, in which each setting of ``other`` replaces this one's."""
-        return ClusterConfig(self.as_stored() | other.as_stored())
+        """Return a new configuration, in which each setting that ``other`` gives replaces this one's."""
+        return ClusterConfig(**vars(self) | vars(other))
 
     def copy(self) -> "ClusterConfig":
-        return ClusterConfig(self.as_stored().copy())
+        return ClusterConfig(**vars(self))
 
-    def keys(self) -> set[str]:
-        """Return the keys of the settings that are present."""
-        return set(self._stored)
+    def only(self, names: Iterable[str]) -> "ClusterConfig":
+        """Return a new configuration with those of the named settings that are given."""
+        return ClusterConfig(**{name: getattr(self, name) for name in names if name in self})
+
+    # -- the stored form --
+
+    @staticmethod
+    def load(stored: Mapping[str, Any]) -> "ClusterConfig":
+        config = ClusterConfig(**{_NAMES[key]: value for key, value in stored.items() if key in _NAMES})
+        if config.published:
+            config.published = [PortMapping(*mapping) for mapping in config.published]
+        if "joined" in stored:
+            config.joined = _load_joined(stored["joined"])
+        if unknown := {key: value for key, value in stored.items() if key not in _NAMES}:
+            config.unknown = unknown
+        return config
+
+    def save(self) -> dict[str, Any]:
+        """Return the stored form, which shares its lists and dictionaries with this object."""
+        stored = {stored_key(name): value for name, value in vars(self).items() if name != "unknown"}
+        if self.published:
+            stored["published"] = [list(mapping) for mapping in self.published]
+        if self.joined:
+            stored["joined"] = _save_joined(self.joined)
+        return {**self.unknown, **stored}
 
     def select(self, keys: Iterable[str]) -> dict[str, Any]:
-        """Return the values of some settings by key, with None for those that are absent."""
-        return {key: self._stored.get(key) for key in keys}
+        """Return a part of the stored form, with None for the settings that are not given."""
+        stored = self.save()
+        return {key: stored.get(key) for key in keys}
 
     def assign(self, values: Mapping[str, Any]) -> None:
-        """Change settings by key. None removes one, so this puts back what :meth:`select` returned."""
-        for key, value in values.items():
-            if value is None:
-                self._stored.pop(key, None)
-            else:
-                self._stored[key] = value
+        """Change a part of the stored form. None removes a setting, so this puts back what :meth:`select` returned."""
+        changed = self.load({key: value for key, value in {**self.save(), **values}.items() if value is not None})
+        vars(self).clear()
+        vars(self).update(vars(changed))
 
-    def as_stored(self) -> Settings:
-        """Return the dictionary behind this view, to pass on whole."""
-        stored: Any = self._stored
-        return stored
+
+#: The keys that are not the attribute's name with hyphens.
+_IRREGULAR_KEYS = {
+    "node_names": "names",
+    "removed_nodes": "removed",
+    "registrations": "nodes",
+    "proxy_mode": "proxy",
+    "trusted_proxies": "ingress-trusted-proxies",
+    "store_address": "store",
+    "external_etcd": "store-elsewhere",
+}
+_KEYS = {
+    name: _IRREGULAR_KEYS.get(name, name.replace("_", "-"))
+    for name in ClusterConfig.__annotations__
+    if name != "unknown"
+}
+_NAMES = {key: name for name, key in _KEYS.items()}
+#: Stored key -> field of :class:`Joined`.
+_JOINED = {
+    "server": "server",
+    "first": "seed_address",
+    "address": "address",
+    "pods": "cluster_cidr",
+    "dns": "dns_address",
+    "wireguard": "wireguard",
+    "members": "earlier_members",
+    "store": "joined_through",
+    "votes": "votes",
+}
+
+
+def stored_key(name: str) -> str:
+    """Return the key of a setting in the stored form."""
+    return _KEYS[name]
+
+
+def _load_joined(stored: Mapping[str, Any]) -> Worker | JoinedControlPlane:
+    role = JoinedControlPlane if "members" in stored else Worker
+    unknown = {key: value for key, value in stored.items() if key not in _JOINED}
+    return role(**{name: stored[key] for key, name in _JOINED.items() if key in stored}, unknown=unknown)
+
+
+def _save_joined(role: Joined) -> dict[str, Any]:
+    required = {"server", "first", "address", "pods", "dns"}
+    if role.runs_control_plane:
+        required.add("members")
+    values = {key: getattr(role, name) for key, name in _JOINED.items()}
+    return role.unknown | {key: value for key, value in values.items() if value or key in required}

@@ -4,10 +4,11 @@ Addresses, flags and process names are all derived from it. A ``Home`` is the cl
 """
 
 import contextlib
+import copy
 from collections.abc import Iterator
-from dataclasses import asdict, dataclass, field, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from ipaddress import IPv4Network
-from typing import Any, Self
+from typing import Any, Self, cast
 
 import orjson
 
@@ -16,11 +17,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.state import origin, variants
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home, clusters
-from minik8s.cluster.state.settings import JoinedSettings as JoinedSettings
-from minik8s.cluster.state.settings import Settings as Settings
-from minik8s.cluster.state.settings import WireGuardSettings as WireGuardSettings
-from minik8s.cluster.state.variants import API_BALANCER as API_BALANCER
-from minik8s.cluster.state.variants import API_BALANCER_PORT as API_BALANCER_PORT
+from minik8s.cluster.state.variants import API_BALANCER
 from minik8s.net.hostaddress import ROOTLESS_HOST_ADDRESS
 from minik8s.util.host import statefile, system
 from minik8s.util.linux import cgroups
@@ -56,28 +53,12 @@ SLOTS = 32
 _HOLLOW_NODES_PER_PROCESS = 2500
 
 
-class Configured:
-    """What has stored or requested settings."""
-
-    settings: Settings
-
-    @property
-    def config(self) -> ClusterConfig:
-        return ClusterConfig(self.settings)
-
-    @config.setter
-    def config(self, config: ClusterConfig) -> None:
-        self.settings = config.as_stored()
-
-
 @dataclass
-class Spec(Configured):
+class Spec:
     """The stored description of one cluster.
 
     - ``endpoint``: the socket of an external containerd, or of a Docker engine other than the default.
     - ``slot``: the number of its subnet.
-    - ``bridged`` and ``rootless``: how :attr:`network` is stored.
-    - ``settings``: how ``config`` is stored.
     - ``ports``: endpoint (``etcd-0/client``, ``apiserver-0`` ...) -> TCP port.
     """
 
@@ -87,11 +68,10 @@ class Spec(Configured):
     apiservers: int = 1
     runtime: str = "native"
     endpoint: str = ""
-    bridged: bool = True
+    network: variants.Network = field(default_factory=variants.HostBridge)
     slot: int = 0
     ports: dict[str, int] = field(default_factory=dict)
-    settings: Settings = field(default_factory=Settings)
-    rootless: bool = False
+    config: ClusterConfig = field(default_factory=ClusterConfig)
     #: Fields written by a newer version, preserved in case that version runs again.
     unknown: dict[str, Any] = field(default_factory=dict)
     #: Whether iptables was installed when the cluster last started.
@@ -116,19 +96,15 @@ class Spec(Configured):
     @classmethod
     def create(cls, name: str, network: variants.Network, config: ClusterConfig, **values: Any) -> Self:
         """Build the spec of a new cluster. ``values`` are further fields."""
-        spec = cls(name, settings=config.as_stored(), **values)
-        spec.network = network
-        return spec
+        return cls(name, network=network, config=config, **values)
 
     def with_config(self, config: ClusterConfig, **values: Any) -> Self:
         """Return a copy with another configuration. ``values`` are further fields to change."""
-        return self.from_dict(self.as_dict() | values | {"settings": config.as_stored()})
+        return copy.deepcopy(replace(self, config=config, **values))
 
     def with_network(self, network: variants.Network) -> Self:
         """Return a copy that has the addresses of another network."""
-        spec = replace(self)
-        spec.network = network
-        return spec
+        return replace(self, network=network)
 
     @classmethod
     def load(cls, home: Home) -> "Spec":
@@ -152,21 +128,28 @@ class Spec(Configured):
     @classmethod
     def from_dict(cls, values: dict[str, Any]) -> Self:
         """Build a Spec from the content of ``cluster.json``, preserving unknown fields."""
-        known = {spec_field.name for spec_field in fields(cls)} - {"unknown"}
-        unknown = {name: value for name, value in values.items() if name not in known}
-        return cls(**{name: value for name, value in values.items() if name in known}, unknown=unknown)
+        unknown = dict(values)
+        plain = {name: unknown.pop(name) for name in _PLAIN_FIELDS if name in unknown}
+        config = ClusterConfig.load(unknown.pop("settings", {}))
+        network = _load_network(
+            config, is_bridged=unknown.pop("bridged", True), is_rootless=unknown.pop("rootless", False)
+        )
+        return cls(**plain, config=config, network=network, unknown=unknown)
 
     def save(self, home: Home) -> None:
         content = orjson.dumps(self.as_dict(), option=orjson.OPT_INDENT_2) + b"\n"
         statefile.save(home.spec_file, content, durable=not home.temporary)
 
     def as_dict(self) -> dict[str, Any]:
-        values = asdict(self)
-        return values.pop("unknown") | values
+        """Return the content of ``cluster.json``, which shares nothing with this object."""
+        network = {"bridged": self._is_bridged, "rootless": self._is_rootless}
+        plain = {name: getattr(self, name) for name in _PLAIN_FIELDS}
+        return copy.deepcopy(self.unknown | plain | network | {"settings": self.config.save()})
 
     @property
     def role(self) -> variants.Role:
-        return variants.role_of(self.settings)
+        creator = variants.Origin if self.config.machines else variants.Standalone
+        return self.config.joined or creator(self.config.store_address)
 
     @property
     def joined(self) -> variants.Joined:
@@ -176,18 +159,17 @@ class Spec(Configured):
         return role
 
     @property
-    def network(self) -> variants.Network:
-        return variants.network_of(self.settings, bridged=self.bridged, rootless=self.rootless)
+    def _is_bridged(self) -> bool:
+        return isinstance(self.network, variants.Bridged)
 
-    @network.setter
-    def network(self, network: variants.Network) -> None:
-        self.bridged = isinstance(network, variants.Bridged)
-        self.rootless = isinstance(network, variants.Rootless)
+    @property
+    def _is_rootless(self) -> bool:
+        return isinstance(self.network, variants.Rootless)
 
     @property
     def has_kernel_rules(self) -> bool:
         """Whether the nodes serve Services with the kernel's rules, and not in userspace."""
-        return self.bridged and self.has_packet_filter
+        return self._is_bridged and self.has_packet_filter
 
     @property
     def has_packet_filter(self) -> bool:
@@ -203,11 +185,24 @@ class Spec(Configured):
 
     @property
     def layout(self) -> variants.Layout:
-        return variants.layout_of(self.settings)
+        config = self.config
+        if "compose" in config:
+            return variants.Compose(
+                config.flags, cast(dict[str, str], config.compose)
+            )  # a given one may be changed in place
+        return variants.Kubeadm(config.flags) if config.layout else variants.Processes(config.flags)
 
     @property
     def store(self) -> variants.Store:
-        return variants.store_of(self.settings, self.etcd, self.node_names)
+        """A machine that created the cluster has ``etcd`` members. One that joined names its member after its node."""
+        if self.config.external_etcd:
+            return variants.ExternalStore(self.config.external_etcd)
+        match self.role:
+            case variants.Worker():
+                return variants.OwnStore([])
+            case variants.JoinedControlPlane():
+                return variants.OwnStore([f"etcd-{node}" for node in self.node_names])
+        return variants.OwnStore([f"etcd-{number}" for number in range(self.etcd)])
 
     @property
     def validity(self) -> float:
@@ -230,7 +225,7 @@ class Spec(Configured):
 
     @property
     def rootless_limitations(self) -> str:
-        if not self.rootless:
+        if not self._is_rootless:
             return ""
         has_cgroups = len(cgroups.missing_controllers(False)) < len(cgroups.CONTROLLERS)
         limits = "" if has_cgroups else "no CPU or process limits, and "
@@ -238,7 +233,7 @@ class Spec(Configured):
 
     @property
     def iptables_limitations(self) -> str:
-        if self.has_packet_filter or not self.bridged:
+        if self.has_packet_filter or not self._is_bridged:
             return ""
         return (
             "NetworkPolicies are refused; Services are forwarded in userspace (slower, no SCTP, no client "
@@ -307,7 +302,7 @@ class Spec(Configured):
 
     @property
     def cluster_cidr(self) -> str:
-        return self.config.pod_subnet or (f"{self.prefix}.128.0/17" if self.bridged else KIND_POD_CIDR)
+        return self.config.pod_subnet or (f"{self.prefix}.128.0/17" if self._is_bridged else KIND_POD_CIDR)
 
     @property
     def networks(self) -> list[str]:
@@ -362,22 +357,22 @@ class Spec(Configured):
     @property
     def host_address(self) -> str:
         """The host's address, at which nodes reach the API server."""
-        return f"{self.prefix}.0.1" if self.bridged else "127.0.0.1"
+        return f"{self.prefix}.0.1" if self._is_bridged else "127.0.0.1"
 
     @property
     def machine_address(self) -> str:
         """The address of ``host.minik8s.internal``. Among several machines, the gateway's holder has it."""
         if isinstance(self.role, variants.Joined):
             return f"{self.prefix}.0.1"
-        return ROOTLESS_HOST_ADDRESS if self.rootless else self.host_address
+        return ROOTLESS_HOST_ADDRESS if self._is_rootless else self.host_address
 
     @property
     def dns_address(self) -> str:
         """The cluster DNS address; empty if nodes share the host's network, where port 53 is not theirs."""
-        return str(IPv4Network(self.service_cidr)[10]) if self.bridged else ""
+        return str(IPv4Network(self.service_cidr)[10]) if self._is_bridged else ""
 
     def node_address(self, node: str) -> str:
-        return f"{self.prefix}.0.{10 + self._number(node)}" if self.bridged else "127.0.0.1"
+        return f"{self.prefix}.0.{10 + self._number(node)}" if self._is_bridged else "127.0.0.1"
 
     @property
     def node_network6(self) -> str:
@@ -390,7 +385,7 @@ class Spec(Configured):
 
     def reached_at(self, node: str) -> str:
         """Return the address at which the host reaches a node's or the gateway's ports."""
-        return "127.0.0.1" if self.rootless else self.node_address(node)
+        return "127.0.0.1" if self._is_rootless else self.node_address(node)
 
     def namespace(self, node: str) -> str:
         """Return the name of a node's network namespace.
@@ -401,7 +396,7 @@ class Spec(Configured):
 
     def own_namespace(self, node: str) -> str:
         """Return the network namespace in which a node's processes run; empty if it is the machine's."""
-        return self.namespace(node) if self.bridged else ""
+        return self.namespace(node) if self._is_bridged else ""
 
     def link(self, node: str) -> str:
         """Return the name of the host's end of a node's veth pair, within the kernel's 15 characters."""
@@ -423,13 +418,13 @@ class Spec(Configured):
         if "controllers" in self.config.upstream:
             ports["provisioner"] = 10261
         ports |= {**self.layout.extra_ports, **self.role.extra_ports}
-        if self.rootless:
+        if self._is_rootless:
             ports |= {"ingress/http": 8880, "ingress/https": 8843}
         if not system.LINUX:  # it cannot have a loopback address of its own there
             ports["federation"] = 10262
         if self.runtime == "containerd" and not self.endpoint:
             ports["containerd"] = 1338
-        if not self.bridged:
+        if not self._is_bridged:
             ports |= {"ingress/http": 8880, "ingress/https": 8843, "ingress/health": 10254, "cloud": 10258}
             for number, node in enumerate(self.all_node_names):
                 ports[f"kubelet-{node}"] = 10250 if number == 0 else 11250 + 10 * number
@@ -461,6 +456,18 @@ class Spec(Configured):
 
     def api_url(self, number: int = 0, *, host: str = "127.0.0.1") -> str:
         return f"https://{host}:{self.port(f'apiserver-{number % self.apiservers}')}"
+
+
+#: The fields that are stored as they are.
+_PLAIN_FIELDS = [each.name for each in fields(Spec) if each.name not in ("network", "config", "unknown")]
+
+
+def _load_network(config: ClusterConfig, *, is_bridged: bool, is_rootless: bool) -> variants.Network:
+    if is_bridged:
+        return variants.Rootless() if is_rootless else variants.HostBridge()
+    if config.joined:
+        return variants.MachineNetwork()
+    return variants.ComposeNetwork() if "compose" in config else variants.SharedNetwork()
 
 
 def others(home: Home) -> Iterator[Spec]:

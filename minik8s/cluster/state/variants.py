@@ -1,26 +1,36 @@
 """What a spec describes: this machine's :data:`Role`, the :data:`Store`, the :data:`Layout` and the :data:`Network`.
 
-``spec.role``, ``spec.store``, ``spec.layout`` and ``spec.network`` read them from the spec at each access. Match on one
-to choose phases, a plan or a provider, and pass the variant or its data on. To change a cluster, assign to
-``spec.config`` or ``spec.network``.
-
-These are plain classes because every command imports them, and a dataclass is compiled at import.
+Match on ``spec.role``, ``spec.store``, ``spec.layout`` or ``spec.network`` to choose phases, a plan or a provider, and
+pass the variant or its data on. The first three follow from ``spec.config``, so change a cluster there.
 """
 
 import os
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 from ipaddress import ip_network
-from typing import Any
+from typing import Any, ClassVar, TypedDict
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.state.config import Setting, View
-from minik8s.cluster.state.settings import JoinedSettings, Settings, WireGuardSettings
 
 #: The process through which everything on one of several machines reaches the API, at any control plane.
 API_BALANCER = "api-balancer"
 API_BALANCER_PORT = 6440
 AGENT_PORT = 10253
 _LOOPBACK = "127.0.0.1"
+
+
+class WireGuardSettings(TypedDict):
+    """The WireGuard settings of a joined host.
+
+    - ``key`` and ``port`` are the public key and UDP port of the host that created the cluster.
+    - ``network`` is this node's pod CIDR.
+    - ``address`` is this node's own address in that CIDR.
+    """
+
+    key: str
+    port: int
+    network: str
+    address: str
 
 
 class Creator:
@@ -36,17 +46,11 @@ class Creator:
     joined_through = ""
     promoter_url = ""
 
-    def __init__(self, settings: Settings) -> None:
-        self._settings = settings
+    def __init__(self, store_address: str) -> None:
         #: Where other control planes reach this machine's store members; empty until one is invited.
-        self.store_address = settings.get("store", "")
+        self.store_address = store_address
         #: The host in those members' peer URLs.
         self.peer_host = self.store_address or _LOOPBACK
-
-    def part_from_others(self, *, keeps_address: bool) -> None:
-        """Drop the settings that tie a restored control plane to the saved cluster's store."""
-        if not keeps_address:
-            del self._settings["store"]
 
 
 class Standalone(Creator):
@@ -60,31 +64,30 @@ class Origin(Creator):
     admits_machines = True
 
 
-class Joined(View):
+@dataclass
+class Joined:
     """This machine ran ``mk8s join``. It is itself a node, and has no bridge."""
 
-    extra_ports: Mapping[str, int] = {}
-    admits_machines = True
-    runs_control_plane = True
+    extra_ports: ClassVar[Mapping[str, int]] = {}
+    admits_machines: ClassVar[bool] = True
+    runs_control_plane: ClassVar[bool] = True
 
     #: The API server's URL, and the address of its machine.
-    server = Setting("server", str)
-    seed_address = Setting("first", str)
+    server: str = ""
+    seed_address: str = ""
     #: This machine's address.
-    address = Setting("address", str)
-    cluster_cidr = Setting("pods", str)
-    dns_address = Setting("dns", str)
-    wireguard = Setting[WireGuardSettings | None]("wireguard", lambda: None)
+    address: str = ""
+    cluster_cidr: str = ""
+    dns_address: str = ""
+    wireguard: WireGuardSettings | None = None
     #: On a control plane, the earlier store members, as in ``--initial-cluster``.
-    earlier_members = Setting("members", str)
+    earlier_members: str = ""
     #: The client URL of the store member that added this machine's; empty if there is none.
-    joined_through = Setting("store", str)
+    joined_through: str = ""
     #: Whether this is a control plane that has no learner in the store.
-    votes = Setting("votes", bool)
-
-    def __init__(self, settings: JoinedSettings) -> None:
-        super().__init__(settings)
-        self.settings = settings
+    votes: bool = False
+    #: What a newer version has stored.
+    unknown: dict[str, Any] = field(default_factory=dict)
 
     @property
     def store_address(self) -> str:
@@ -97,15 +100,12 @@ class Joined(View):
     @property
     def tunnel(self) -> WireGuardSettings:
         """The WireGuard settings, for code that runs only if there are some."""
-        return self.settings["wireguard"]
+        assert self.wireguard
+        return self.wireguard
 
     @property
     def node_address(self) -> str:
         return self.wireguard["address"] if self.wireguard else self.address
-
-    def part_from_others(self, *, keeps_address: bool) -> None:
-        del self.joined_through
-        self.votes = True
 
 
 class Worker(Joined):
@@ -136,7 +136,7 @@ class OwnStore:
     def __init__(self, members: list[str]) -> None:
         #: The members in this machine's plan. There are none on a worker, or if the member is a static pod.
         self.members = members
-        self.flags: dict[str, Any] = {}
+        self.flags: Mapping[str, Any] = {}
         self.external_urls: list[str] = []
 
 
@@ -145,7 +145,7 @@ class ExternalStore:
 
     starts_empty = False
 
-    def __init__(self, flags: dict[str, Any]) -> None:
+    def __init__(self, flags: Mapping[str, Any]) -> None:
         self.members: list[str] = []
         #: The API server's flags for it, as in ``etcd_servers``.
         self.flags = flags
@@ -161,9 +161,9 @@ Store = OwnStore | ExternalStore
 class _Layout:
     extra_ports: Mapping[str, int] = {}
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, flags: Mapping[str, list[str]]) -> None:
         #: The configured flags by component, apart by whose files their paths name: this machine's, or a node's.
-        self.host_flags = settings.get("flags", {})
+        self.host_flags = flags
         self.node_flags: dict[str, list[str]] = {}
 
     def networks(self) -> dict[str, str]:
@@ -189,8 +189,7 @@ class Kubeadm(_Layout):
 
     extra_ports: Mapping[str, int] = {"etcd-0/client": 2379}
 
-    def __init__(self, settings: Settings) -> None:
-        flags = settings.get("flags", {})
+    def __init__(self, flags: Mapping[str, list[str]]) -> None:
         self.host_flags = {name: flags[name] for name in ("apiserver", "scheduler", "controllers") if name in flags}
         self.node_flags = {name: flags[name] for name in flags if name not in self.host_flags}
 
@@ -198,9 +197,9 @@ class Kubeadm(_Layout):
 class Compose(_Layout):
     """Every component is a service of ``docker-compose.yml``."""
 
-    def __init__(self, settings: Settings) -> None:
-        super().__init__(settings)
-        self.variables = settings["compose"]
+    def __init__(self, flags: Mapping[str, list[str]], variables: dict[str, str]) -> None:
+        super().__init__(flags)
+        self.variables = variables
 
     def networks(self) -> dict[str, str]:
         return {f"{self.variables['MK8S_SUBNET_PREFIX']}.0/24": "the containers' network"}
@@ -219,7 +218,17 @@ class Compose(_Layout):
 Layout = Processes | Kubeadm | Compose
 
 
-class Bridged:
+class _Network:
+    """A network has no data, so two of a kind are equal."""
+
+    def __eq__(self, other: object) -> bool:
+        return type(other) is type(self)
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}()"
+
+
+class Bridged(_Network):
     """Each node has a network namespace, behind the cluster's bridge."""
 
     #: Where a server of the control plane listens, so that the nodes reach it.
@@ -236,7 +245,7 @@ class Rootless(Bridged):
     """The bridge is inside a user namespace (:mod:`cluster.host.networking.rootless`). Relays lead in and out."""
 
 
-class _Unbridged:
+class _Unbridged(_Network):
     bind_address = _LOOPBACK
     has_pod_network = False
 
@@ -256,39 +265,6 @@ class ComposeNetwork(_Unbridged):
 
 
 Network = HostBridge | Rootless | SharedNetwork | MachineNetwork | ComposeNetwork
-
-
-def role_of(settings: Settings) -> Role:
-    if "joined" in settings:
-        joined = settings["joined"]
-        return JoinedControlPlane(joined) if "members" in joined else Worker(joined)
-    return Origin(settings) if "machines" in settings else Standalone(settings)
-
-
-def store_of(settings: Settings, count: int, nodes: list[str]) -> Store:
-    """A machine that created the cluster has ``count`` members. One that joined names its member after its node."""
-    if "store-elsewhere" in settings:
-        return ExternalStore(settings["store-elsewhere"])
-    match role_of(settings):
-        case Worker():
-            return OwnStore([])
-        case JoinedControlPlane():
-            return OwnStore([f"etcd-{node}" for node in nodes])
-    return OwnStore([f"etcd-{number}" for number in range(count)])
-
-
-def layout_of(settings: Settings) -> Layout:
-    if "compose" in settings:
-        return Compose(settings)
-    return Kubeadm(settings) if "layout" in settings else Processes(settings)
-
-
-def network_of(settings: Settings, *, bridged: bool, rootless: bool) -> Network:
-    if bridged:
-        return Rootless() if rootless else HostBridge()
-    if "joined" in settings:
-        return MachineNetwork()
-    return ComposeNetwork() if "compose" in settings else SharedNetwork()
 
 
 def best_network(*, has_namespaces: bool, has_root: bool) -> Network:

@@ -390,7 +390,7 @@ def test_the_sysctl_as_printed_allows_user_namespaces_now_and_after_a_boot(mk8s_
 def test_a_plain_user_gets_one_line_of_warning(python_on):
     code = (
         "from minik8s.cluster.host.hostchecks import Progress, Spec, preflight;"
-        "preflight(Spec('one', bridged=True, rootless=True, iptables=False), '', Progress(), accept_less=False)"
+        "preflight(Spec.from_dict(dict(name='one', rootless=True, iptables=False)), '', Progress(), accept_less=False)"
     )
     _, said = python_on("nobody; no_nftables; hide iptables newuidmap", "-c", code)
     [line] = said.splitlines()

@@ -10,6 +10,7 @@ from minik8s.cluster.machines.topology import Topology
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.machines.lan import Lan
 from tests.cluster.machines.nodes import JOINED, NODES, meshed, node
+from tests.cluster.specs import stored_spec
 from tests.security.wires import inside, run
 
 
@@ -32,7 +33,7 @@ def test_first_host_routes_to_joined_hosts_and_accepts_their_traffic() -> None:
 
 
 def test_joined_host_accepts_cluster_traffic_and_rejects_the_rest() -> None:
-    spec = Spec("demo", bridged=False, settings={"names": ["far"], "joined": JOINED})
+    spec = stored_spec("demo", bridged=False, settings={"names": ["far"], "joined": JOINED})
     found = for_joined_host(spec, NODES)
     assert found is not None
     assert found.end.address == "10.64.129.0"
@@ -75,14 +76,14 @@ def test_one_nodes_invalid_address_does_not_break_other_routes(lan: Lan) -> None
 
 
 def test_joined_hosts_route_directly_unless_the_other_runs_an_earlier_release() -> None:
-    spec = Spec("demo", bridged=False, settings={"names": ["far"], "joined": JOINED})
+    spec = stored_spec("demo", bridged=False, settings={"names": ["far"], "joined": JOINED})
     nodes = [*NODES, meshed(node("new", "192.168.2.4", "10.64.131.0/24"), "192.168.2.4")]
     found = for_joined_host(spec, nodes)
     assert found.routes == {"10.64.0.0/16": "192.168.1.1", "10.64.131.0/24": "192.168.2.4"}
 
 
 def test_gateway_follows_its_holder_and_nothing_leads_to_a_removed_origin() -> None:
-    spec = Spec("demo", bridged=False, settings={"names": ["far"], "joined": JOINED})
+    spec = stored_spec("demo", bridged=False, settings={"names": ["far"], "joined": JOINED})
     found = for_joined_host(spec, NODES[1:], Topology(origin="", holder="further"))
     gateway = dict.fromkeys(["10.64.0.10/32", "10.64.1.0/24", "10.64.2.0/24", "10.64.0.1/32"], "192.168.1.3")
     assert found.routes == {"10.64.0.0/16": "", **gateway}
@@ -93,7 +94,7 @@ def test_gateway_follows_its_holder_and_nothing_leads_to_a_removed_origin() -> N
 def test_joined_host_tunnels_only_to_routed_hosts_and_leaves_nothing_behind() -> None:
     with Lan("own", "near", beyond="far") as lan, inside(lan.namespace("own")):
         settings = {"first": "198.18.7.9", "address": lan.addresses["own"], "pods": "10.64.128.0/17"}
-        spec = Spec("demo", bridged=False, settings={"names": ["own"], "joined": settings})
+        spec = stored_spec("demo", bridged=False, settings={"names": ["own"], "joined": settings})
         nodes = [
             meshed(node(name, address, f"10.64.{129 + number}.0/24"), address)
             for number, (name, address) in enumerate(lan.addresses.items())

@@ -16,8 +16,9 @@ from minik8s.cluster.planning.config.settings import _RESERVED_FLAGS, registrati
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Settings, Spec
+from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import upstream
+from tests.cluster.specs import stored_spec
 from tests.etcd_raft.processes import ClusterProcesses
 from tests.ports import free_ports
 
@@ -31,8 +32,8 @@ def home_of(parent: Path, name: str, ca_key: str = "one CA") -> Home:
     return home
 
 
-def first_spec(settings: Settings) -> Spec:
-    spec = Spec("first", settings={"machines": True, "hosts": ["192.0.2.1", "api.example"], **settings})
+def first_spec(settings) -> Spec:
+    spec = stored_spec("first", settings={"machines": True, "hosts": ["192.0.2.1", "api.example"], **settings})
     spec.ports = spec.preferred_ports()
     return spec
 
@@ -41,7 +42,7 @@ def joined_spec(*, control_plane: bool) -> Spec:
     place = {"server": "https://192.0.2.1:6443", "first": "192.0.2.1", "address": "192.0.2.2"}
     place |= {"pods": "10.64.128.0/17", "dns": "10.96.0.10"} | ({"members": ""} if control_plane else {})
     ports = Spec("default").preferred_ports() | joined.ports("two") | joined.control_ports("two")
-    return Spec(
+    return stored_spec(
         "second",
         bridged=False,
         ports=ports,
@@ -110,7 +111,7 @@ def test_a_joined_control_plane_gets_the_flags_their_files_and_the_names(first: 
 
 
 def test_workers_get_only_what_concerns_them(first: Spec, tmp_path: Path) -> None:
-    first.settings["store-elsewhere"] = {"etcd_servers": "x", "etcd_keyfile": f"{tmp_path}/users/encryption.yaml"}
+    first.config.external_etcd = {"etcd_servers": "x", "etcd_keyfile": f"{tmp_path}/users/encryption.yaml"}
     shared = sharedsettings.export(first)
     encoded = base64.b64encode(SECRET.encode())
     assert encoded in orjson.dumps(shared)
@@ -161,13 +162,13 @@ async def test_the_store_merges_edits_and_opens_only_to_the_clusters_ca(
 ) -> None:
     second = joined_spec(control_plane=True)
     for spec in (first, second):
-        spec.settings["store-elsewhere"] = {"etcd_servers": f"http://127.0.0.1:{free_ports(1)[0]},{etcd.urls[0]}"}
+        spec.config.external_etcd = {"etcd_servers": f"http://127.0.0.1:{free_ports(1)[0]},{etcd.urls[0]}"}
     first_home = home_of(tmp_path, "first")
     second_home = home_of(tmp_path, "second")
     assert await sharedsettings.publish(second, second_home, {}) == {}, "a machine of 0.2.0 has no settings to give"
     shared = await sharedsettings.publish(first, first_home, {})
     sharedsettings.adopt(first, first_home, shared)
-    assert first.settings["hosts"] == ["192.0.2.1", "api.example"]
+    assert first.config.hosts == ["192.0.2.1", "api.example"]
 
     await sharedsettings.publish(second, second_home, {"validity": 7200.0})
     (tmp_path / "users/security.yaml").write_text("defaults: {enforce: restricted}")

@@ -11,6 +11,7 @@ from minik8s.cluster.machines.routing import check_wireguard, for_first_host, fo
 from minik8s.cluster.machines.topology import Topology
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.machines.nodes import JOINED, NODES, meshed, node
+from tests.cluster.specs import stored_spec
 
 KEYS = [
     "EOr3mTpdyH+IQ/8XsPyTKT/iy7TvFKJwDXxUfm3Ga0s=",
@@ -26,7 +27,7 @@ def keyed(name: str, network: str, key: str) -> dict[str, Any]:
 
 
 def first(*nodes: dict[str, Any]) -> wireguard.WireGuardInterface:
-    found = for_first_host(Spec("demo", settings={"wireguard": True}), [*NODES, *nodes])
+    found = for_first_host(stored_spec("demo", settings={"wireguard": True}), [*NODES, *nodes])
     assert found.encrypted is not None
     assert found.routes == for_first_host(Spec("demo"), NODES).routes, "those without a key are reached as before"
     return found.encrypted
@@ -40,7 +41,7 @@ def test_a_mix_with_plain_machines_does_not_begin_among_several_control_planes()
     with pytest.raises(ClusterError, match="without WireGuard: far, further"):
         check_wireguard(Spec("demo"), NODES, has_several_planes=True)
     assert "far, further" in check_wireguard(Spec("demo"), NODES, has_several_planes=False)
-    mixed_already = Spec("demo", settings={"wireguard": True})
+    mixed_already = stored_spec("demo", settings={"wireguard": True})
     assert "far, further" in check_wireguard(mixed_already, NODES, has_several_planes=True)
 
 
@@ -58,11 +59,11 @@ def test_node_cannot_claim_another_nodes_traffic() -> None:
 
 
 def test_forwarding_rules_never_trust_a_source_address_alone() -> None:
-    spec = Spec("demo", settings={"wireguard": True})
+    spec = stored_spec("demo", settings={"wireguard": True})
     rules = for_first_host(spec, [keyed("a", "10.64.140.0/24", KEYS[0])]).rules
     assert all(rule.startswith("-i ") for rule in rules if rule.endswith("ACCEPT"))
     there = {"key": KEYS[0], "port": 8483, "network": "10.64.140.0/24", "address": "10.64.140.1"}
-    joined = Spec("demo", bridged=False, settings={"names": ["a"], "joined": {**JOINED, "wireguard": there}})
+    joined = stored_spec("demo", bridged=False, settings={"names": ["a"], "joined": {**JOINED, "wireguard": there}})
     found = for_joined_host(joined, [keyed("a", "10.64.140.0/24", KEYS[1]), *NODES])
     assert found is not None
     assert found.routes == {}
@@ -71,7 +72,7 @@ def test_forwarding_rules_never_trust_a_source_address_alone() -> None:
 
 def test_hosts_on_one_link_peer_directly_unless_a_key_is_duplicated() -> None:
     there = {"key": KEYS[0], "port": 8483, "network": "10.64.140.0/24", "address": "10.64.140.1"}
-    spec = Spec("demo", bridged=False, settings={"names": ["a"], "joined": {**JOINED, "wireguard": there}})
+    spec = stored_spec("demo", bridged=False, settings={"names": ["a"], "joined": {**JOINED, "wireguard": there}})
     own, other = keyed("a", "10.64.140.0/24", KEYS[1]), keyed("b", "10.64.141.0/24", KEYS[2])
     first = {KEYS[0]: "192.168.1.1:8483"}
 
@@ -100,7 +101,7 @@ def test_malformed_hub_key_or_port_is_rejected() -> None:
 
 def test_spokes_use_the_gateways_holder_as_relay_until_they_have_shaken_hands() -> None:
     there = {"key": KEYS[0], "port": 8483, "network": "10.64.140.0/24", "address": "10.64.140.1"}
-    spec = Spec("demo", bridged=False, settings={"names": ["a"], "joined": {**JOINED, "wireguard": there}})
+    spec = stored_spec("demo", bridged=False, settings={"names": ["a"], "joined": {**JOINED, "wireguard": there}})
     own_key = "A" * 43 + "="
     nodes = [
         meshed(keyed("a", "10.64.140.0/24", own_key), "192.168.5.2"),

@@ -5,7 +5,7 @@ from pathlib import Path
 from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 KEY = "/registry/configmaps/default/kept"
 VALUE = b'{"kind":"ConfigMap","apiVersion":"v1","metadata":{"name":"kept"},"data":{"k":"a-marked-value"}}'
@@ -14,7 +14,7 @@ VALUE = b'{"kind":"ConfigMap","apiVersion":"v1","metadata":{"name":"kept"},"data
 def stopped_cluster(parent: Path, members: int = 1) -> Home:
     home = Home("demo", parent)
     home.create()
-    spec = Spec("demo", etcd=members, bridged=False)
+    spec = stored_spec("demo", etcd=members, bridged=False)
     spec.ports = spec.preferred_ports()
     spec.save(home)
     inventory.record_location(home)

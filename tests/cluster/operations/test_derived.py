@@ -13,9 +13,9 @@ from minik8s.cluster.operations.rewrites import keyobjects
 from minik8s.cluster.operations.store import rejoin
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.tokenkeys import Keys
 from tests.cluster.operations.keyfiles import key, write_keys
+from tests.cluster.specs import stored_spec
 
 ROOT_CA = "/registry/configmaps/kube-system/kube-root-ca.crt"
 DELETED_ROOT_CA = "/registry/configmaps/team/kube-root-ca.crt"
@@ -56,7 +56,9 @@ def snapshot(home):
 
 
 def restorable(saved, home, spec=None):
-    return snapshotrestore._restorable(saved, [], spec or Spec("demo", bridged=False), home, Progress(quiet=True))
+    return snapshotrestore._restorable(
+        saved, [], spec or stored_spec("demo", bridged=False), home, Progress(quiet=True)
+    )
 
 
 def test_a_snapshot_of_the_present_keys_only_gains_what_it_lacks(home):
@@ -69,14 +71,14 @@ def test_a_snapshot_of_the_present_keys_only_gains_what_it_lacks(home):
 @pytest.mark.parametrize("form", ["json", "protobuf", pytest.param("encrypted", marks=pytest.mark.long)])
 def test_a_snapshot_brings_nothing_of_replaced_keys_back(home, tmp_path, form):
     saved = snapshot(home)
-    spec = Spec("demo", bridged=False)
+    spec = stored_spec("demo", bridged=False)
     if form == "protobuf":  # as upstream's API server stores them
         kinds = dict.fromkeys((ROOT_CA, AUTHENTICATION, CLUSTER_INFO), "ConfigMap") | {TOKEN: "Secret"}
         for name, kind in kinds.items():
             saved[name] = encode_body({"apiVersion": "v1", "kind": kind, **json.loads(saved[name])})
     if form == "encrypted":
         [keys] = write_keys(tmp_path / "keys", key("one"), resource="*.*")
-        spec.settings["flags"] = {"apiserver": [f"--encryption-provider-config={tmp_path}/keys"]}
+        spec.config.flags = {"apiserver": [f"--encryption-provider-config={tmp_path}/keys"]}
         saved = {name: keys.seal(value, name.encode()) for name, value in saved.items()}
     rejoin.replace_keys(home, (*keyfiles.AUTHORITIES, "sa"))
 

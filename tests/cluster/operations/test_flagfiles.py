@@ -7,13 +7,13 @@ from pathlib import Path
 from minik8s.cluster.operations.rewrites import userfiles
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 
 def test_a_backups_copies_name_each_other_wherever_it_is_restored(tmp_path):
     (tmp_path / "hook.yaml").write_text("users: [{user: {client-key: hook.key}}]")
     (tmp_path / "hook.key").write_text("the key")
-    spec = Spec("shop", settings={"flags": {"apiserver": [f"--audit-webhook-config-file={tmp_path}/hook.yaml"]}})
+    spec = stored_spec("shop", settings={"flags": {"apiserver": [f"--audit-webhook-config-file={tmp_path}/hook.yaml"]}})
     saved = Home("shop", tmp_path / "saved")
     for place in ("a b", "saved again"):
         restored = Home("shop", tmp_path / place)

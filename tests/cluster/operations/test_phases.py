@@ -17,6 +17,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import podshutdown
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 QUIET = Progress(quiet=True)
 
@@ -138,7 +139,7 @@ def test_ctrl_c_while_the_pods_stop_ends_an_operation_but_not_down(home, monkeyp
     async def interrupt(*_):
         raise KeyboardInterrupt
 
-    Spec("demo", nodes=0, bridged=False).save(home)
+    stored_spec("demo", nodes=0, bridged=False).save(home)
     monkeypatch.setenv("MK8S_HOME", str(home.path.parent))
     monkeypatch.setattr(podshutdown._Shutdown, "wait", interrupt)
     with pytest.raises(KeyboardInterrupt):

@@ -15,6 +15,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.operations.keyfiles import key, write_keys
 from tests.cluster.operations.stopped import KEY, VALUE, stopped_cluster
+from tests.cluster.specs import stored_spec
 
 QUIET = Progress(quiet=True)
 IDENTITY = {"identity": {}}
@@ -55,8 +56,8 @@ def test_settings_that_fail_go_back_where_that_is_safe(tmp_path, settings, goes_
     home = Home("demo", tmp_path)
     home.create()
     before = {"proxy": "iptables"}
-    Spec("demo", settings=before).save(home)
-    spec = Spec("demo", settings=before | settings)
+    stored_spec("demo", settings=before).save(home)
+    spec = stored_spec("demo", settings=before | settings)
 
     def plan():
         journal = journal_of_up(home)
@@ -73,7 +74,7 @@ def test_settings_that_fail_go_back_where_that_is_safe(tmp_path, settings, goes_
     phases, journal = plan()
     with pytest.raises(ClusterError, match="it crashes"):
         runner.run([*phases, runner.Phase("launch", "", launch, undo=runner.Undo.KEEP)], journal, QUIET)
-    assert Spec.load(home).settings == (before if goes_back else before | settings)
+    assert Spec.load(home).config.save() == (before if goes_back else before | settings)
     assert bool(unfinished(home)) == (was_killed or not goes_back)
 
 
@@ -87,7 +88,7 @@ FORMER_JOURNAL = """{"command":"mk8s up --name halfway --config FILE","phase":"w
 def test_a_journal_under_its_former_name_is_undone_and_then_finished(tmp_path):
     home = Home("halfway", tmp_path)
     home.create()
-    Spec("halfway", settings={"flags": {"scheduler": ["--v=2"]}}).save(home)
+    stored_spec("halfway", settings={"flags": {"scheduler": ["--v=2"]}}).save(home)
     (home.run / "operation-flags.json").write_text(FORMER_JOURNAL)
 
     def repeat(launch):
@@ -112,7 +113,7 @@ def test_edits_are_noticed_and_neither_they_nor_a_snapshot_may_lose_objects(tmp_
     home = stopped_cluster(tmp_path)
     stored = Spec.load(home)
     flag = f"--encryption-provider-config={tmp_path}/keys"
-    stored.settings["flags"] = {"apiserver": [flag]}
+    stored.config.flags = {"apiserver": [flag]}
     [keys] = write_keys(tmp_path / "keys", key("one"), IDENTITY)
     reconfiguration.record_versions(stored)
     spec = stored
@@ -144,11 +145,11 @@ def test_edits_are_noticed_and_neither_they_nor_a_snapshot_may_lose_objects(tmp_
 )
 def test_a_component_refuses_its_flags_and_files_without_being_started(tmp_path, component, flags, content, error):
     home = Home("demo", tmp_path)
-    stored = Spec("demo", bridged=False)
+    stored = stored_spec("demo", bridged=False)
     stored.ports = stored.preferred_ports()
     (tmp_path / "file").write_text(content)
     spec = copy.deepcopy(stored)
-    spec.settings["flags"] = {component: flags.replace("FILE", str(tmp_path / "file")).split()}
+    spec.config.flags = {component: flags.replace("FILE", str(tmp_path / "file")).split()}
     with pytest.raises(ClusterError, match=f"^{component}.* nothing was changed: .*{error}"):
         checked(spec, stored, home)
     assert not home.path.exists()

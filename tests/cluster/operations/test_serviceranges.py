@@ -16,6 +16,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.planning.config.files import read
+from tests.cluster.specs import stored_spec
 
 CHOSEN = "172.20.8.0/22"
 PATCH = json.dumps({"kind": "ClusterConfiguration", "networking": {"serviceSubnet": CHOSEN}})
@@ -24,7 +25,7 @@ COMPOSE = {"bridged": False, "settings": {"compose": {"MK8S_SUBNET_PREFIX": "10.
 
 
 def chosen(folder, text, subnet=None, **fields):
-    spec = Spec("demo", **fields)
+    spec = stored_spec("demo", **fields)
     options = UpOptions(service_cidr=text, subnet=subnet)
     serviceranges.choose(spec, Home("demo", folder), options, Progress(quiet=True))
     return spec

@@ -13,6 +13,7 @@ from minik8s.cluster.operations.phases.replicas import Replicas
 from minik8s.cluster.operations.workflow import baselines
 from minik8s.cluster.providers.interface import Row
 from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 WEB = "replicaset/web -n default"
 
@@ -134,7 +135,9 @@ def test_a_worker_says_what_it_could_not_check(monkeypatch, remains):
     resources = {"pods": SimpleNamespace(list=AsyncMock(return_value={"items": [pod("a", "2")] * remains}))}
     client.__aenter__.return_value.resource = lambda _, plural: resources[plural]
     monkeypatch.setattr(verify, "admin_client", lambda _: client)
-    worker = SimpleNamespace(home=None, spec=Spec("demo", settings={"names": ["node-1"], "joined": {"server": ""}}))
+    worker = SimpleNamespace(
+        home=None, spec=stored_spec("demo", settings={"names": ["node-1"], "joined": {"server": ""}})
+    )
     progress = MagicMock()
     assert verify.await_return(worker, replicas.expected([pod("a", "1")]), progress) == remains
     notes = "\n".join(call.args[0] for call in progress.note.mock_calls)

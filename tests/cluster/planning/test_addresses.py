@@ -3,14 +3,14 @@
 import pytest
 
 from minik8s.cluster.planning.fullplan import full_plan
-from minik8s.cluster.state.spec import Spec
 from tests.cluster.planning.upstream.flags import HOME, flags
+from tests.cluster.specs import stored_spec
 
 BOTH = "127.0.0.1,10.64.0.1"
 
 
 def planned(settings=(), **fields):
-    spec = Spec("demo", settings=dict(settings), **fields)
+    spec = stored_spec("demo", settings=dict(settings), **fields)
     spec.ports = spec.preferred_ports()
     return {process.name: flags(process) for process in full_plan(spec, HOME).processes}
 

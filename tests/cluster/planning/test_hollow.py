@@ -9,12 +9,12 @@ from minik8s.cluster.planning import hollow
 from minik8s.cluster.planning.config import loader
 from minik8s.cluster.planning.plan import plan
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
 from minik8s.kubelet.hollow import identity, options
+from tests.cluster.specs import stored_spec
 
 
 def planned(tmp_path, settings, nodes=1):
-    spec = Spec("demo", nodes=nodes, settings={"hollow": settings})
+    spec = stored_spec("demo", nodes=nodes, settings={"hollow": settings})
     spec.ports = spec.preferred_ports()
     return [options.read(p.flags) for p in plan(spec, Home("demo", tmp_path)).processes if p.module == hollow.MODULE]
 
@@ -42,7 +42,7 @@ def test_nodes_are_tainted_by_default_only_beside_real_ones(tmp_path, nodes, giv
 )
 def test_leases_last_longer_in_a_large_cluster_and_the_node_controller_waits_as_long(tmp_path, given, seconds):
     assert planned(tmp_path, given)[0].node_lease_duration_seconds == seconds
-    spec = Spec("demo", settings={"hollow": given})
+    spec = stored_spec("demo", settings={"hollow": given})
     spec.ports = spec.preferred_ports()
     [controllers] = [
         process for process in plan(spec, Home("demo", tmp_path)).processes if process.name == "controllers"
@@ -67,7 +67,7 @@ def test_impossible_settings_are_refused():
     with pytest.raises(ClusterError, match="add --hollow-nodes"):
         hollow.merged({}, {"start-time": "1s"}, None)
     with pytest.raises(ClusterError, match="belong to the hollow nodes"):
-        Spec("demo", settings={"names": ["hollow-1"], "hollow": {"nodes": "1"}})
+        stored_spec("demo", settings={"names": ["hollow-1"], "hollow": {"nodes": "1"}})
 
 
 def test_every_field_of_the_cluster_file_reaches_the_process(tmp_path):

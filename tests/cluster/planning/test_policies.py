@@ -3,12 +3,12 @@
 import pytest
 
 from minik8s.cluster.planning.fullplan import full_plan
-from minik8s.cluster.state.spec import Spec
 from tests.cluster.planning.upstream.flags import HOME, flags
+from tests.cluster.specs import stored_spec
 
 
 def planned(name, **fields):
-    spec = Spec("demo", nodes=1, **fields)
+    spec = stored_spec("demo", nodes=1, **fields)
     spec.ports = spec.preferred_ports()
     return flags(next(process for process in full_plan(spec, HOME).processes if process.name == name))
 

@@ -1,42 +1,68 @@
-"""The typed view of the settings in ``cluster.json``."""
+"""The typed model of a cluster's settings, and its stored form."""
 
-from minik8s.cluster.state.config import ClusterConfig, PortMapping, Setting
-from minik8s.cluster.state.settings import Settings
+import pytest
+
+from minik8s.cluster.state.config import ClusterConfig, PortMapping
 from minik8s.cluster.state.spec import Spec
 
-SETTINGS = {name: setting for name, setting in vars(ClusterConfig).items() if isinstance(setting, Setting)}
+JOINED = {"server": "https://192.0.2.1:6443", "first": "192.0.2.1", "address": "192.0.2.2", "pods": "", "dns": ""}
+TUNNEL = {"key": "k", "port": 51820, "network": "10.64.129.0/24", "address": "10.64.129.1"}
+#: Every key that 0.7.0 reads.
+STORED = {
+    "names": ["a"], "removed": ["b"], "nodes": {"a": {"labels": {}}}, "fault-injection": True, "flags": {},
+    "file-versions": {"--f=/a": "1"}, "replaced-flags": ["v"], "published": [["tcp", "127.0.0.1", 8080, "a", 80]],
+    "proxy": "nftables", "hosts": ["h"], "validity": 60, "snapshots": {"keep": 2}, "subnet": "172.30.0.0/16",
+    "pod-subnet": "10.244.0.0/16", "service-subnet": "10.96.0.0/16", "service-subnet6": "fd00::/112", "own-cni": True,
+    "dual": False, "ingress-stand-in": False, "ingress-trusted-proxies": ["10.0.0.0/8"], "publish-services": True,
+    "disabled-addons": ["dns"], "machines": True, "wireguard": True, "store": "192.0.2.1", "synced": {},
+    "store-elsewhere": {"etcd_servers": "x"}, "hollow": {}, "upstream": {"apiserver": "/a"}, "layout": "kubeadm",
+    "addon-pods": True, "kind": {"name": "k"}, "compose": {"A": "b"}, "joined": JOINED,
+}  # fmt: skip
 
 
 def test_every_stored_key_has_one_attribute():
-    assert sorted(setting.key for setting in SETTINGS.values()) == sorted(Settings.__annotations__)
+    config = ClusterConfig.load(STORED)
+    assert config.given() == set(ClusterConfig.__annotations__) - {"unknown"}
+    assert config.published == [PortMapping("tcp", "127.0.0.1", 8080, "a", 80)]
+    assert (config.node_names, config.store_address, config.joined.seed_address) == (["a"], "192.0.2.1", "192.0.2.1")
 
 
-def test_reading_a_default_stores_nothing():
-    spec = Spec("a")
-    defaults = {name: value for name in SETTINGS if (value := getattr(spec.config, name))}
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {},
+        STORED,
+        {"joined": JOINED | {"members": ""}},
+        {"joined": JOINED | {"members": "a=b", "store": "https://192.0.2.1:2379", "votes": True, "wireguard": TUNNEL}},
+        {"of-a-later-release": 1, "unknown": 2, "joined": JOINED | {"of-a-later-release": 3}},
+    ],
+)
+def test_a_spec_is_saved_as_it_was_loaded(settings):
+    stored = {
+        "name": "a", "nodes": 1, "etcd": 1, "apiservers": 1, "runtime": "native", "endpoint": "", "bridged": False,
+        "slot": 0, "ports": {}, "settings": settings, "rootless": False, "iptables": True, "nftables": False,
+        "of-a-later-release": 4,
+    }  # fmt: skip
+    assert Spec.from_dict(stored).as_dict() == stored
+
+
+def test_a_default_is_not_stored():
+    config = ClusterConfig(subnet="10.1.0.0/16")
+    del config.subnet
+    del config.pod_subnet
+    defaults = {name: value for name in ClusterConfig.__annotations__ if (value := getattr(config, name))}
     assert defaults == {"proxy_mode": "iptables", "validity": 365 * 86_400, "ingress_stand_in": True}
-    assert spec.as_dict()["settings"] == {}
+    assert config.save() == {}
 
 
-def test_values_are_stored_under_the_keys_of_earlier_releases():
-    spec = Spec("a", settings={"subnet": "10.1.0.0/16", "of-a-later-release": 1})
-    mapping = PortMapping("tcp", "127.0.0.1", 8080, "node-1", 80)
-    spec.config.published = [mapping]
-    spec.config.ingress_stand_in = False
-    del spec.config.subnet
-    del spec.config.pod_subnet
-
-    assert spec.config.published == [mapping]
-    assert spec.as_dict()["settings"] == {
-        "of-a-later-release": 1,
-        "published": [["tcp", "127.0.0.1", 8080, "node-1", 80]],
-        "ingress-stand-in": False,
-    }
+def test_a_misspelt_setting_is_an_error():
+    with pytest.raises(AttributeError, match="host"):
+        ClusterConfig(host=["a"])
 
 
 def test_a_selection_puts_changed_and_added_settings_back():
-    before = ClusterConfig({"hosts": ["a"], "dual": True})
-    config = before | ClusterConfig({"hosts": [], "flags": {}})
+    before = ClusterConfig(hosts=["a"], dual=True)
+    config = before | ClusterConfig(hosts=[], flags={})
     assert (config.hosts, config.gives_flags, before.gives_flags) == ([], True, False)
-    config.assign(before.select(config.keys()))
+    config.assign(before.select(config.save()))
     assert config == before

@@ -18,6 +18,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.operations.stopped import KEY, stopped_cluster, stored
+from tests.cluster.specs import stored_spec
 
 QUIET = Progress(quiet=True)
 VOLUMES = "nodes/node-1/local-volumes"
@@ -38,7 +39,7 @@ def home(tmp_path: Path) -> Iterator[Home]:
     """Yield a cluster of a release that kept no record."""
     home = Home("demo", tmp_path)
     home.create()
-    spec = Spec("demo", nodes=0, bridged=False)
+    spec = stored_spec("demo", nodes=0, bridged=False)
     spec.ports = spec.preferred_ports()
     spec.save(home)
     inventory.record_location(home)

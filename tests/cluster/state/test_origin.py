@@ -17,6 +17,7 @@ from minik8s.cluster.state import inventory, origin, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.util.host.system import LINUX
+from tests.cluster.specs import stored_spec
 
 QUIET = Progress(quiet=True)
 
@@ -26,7 +27,7 @@ def running(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Home]:
     """Yield a cluster whose scheduler is a sleeping process."""
     home = Home("first", tmp_path)
     home.create()
-    Spec("first", nodes=0, bridged=False).save(home)
+    stored_spec("first", nodes=0, bridged=False).save(home)
     if request.param == "recorded":
         inventory.record_location(home)
     with subprocess.Popen(["sleep", "600"]) as process:
@@ -40,7 +41,7 @@ def running(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Home]:
 def copy_of(home: Home, **settings: object) -> Home:
     copy = Home("second", home.path.parent)
     shutil.copytree(home.path, copy.path)
-    spec = Spec(home.name, nodes=0, bridged=False, settings=settings)
+    spec = stored_spec(home.name, nodes=0, bridged=False, settings=settings)
     spec.ports = spec.preferred_ports()
     spec.save(copy)
     return copy
@@ -80,7 +81,7 @@ def test_a_claimed_copy_has_no_records_of_the_originals_containers_or_machines(r
     copy = copy_of(running, machines=True, store="127.0.0.1")
     relocation.claim(copy, Spec.load(copy), QUIET)
     assert (origin.former(copy.path), copy.processes_recorded(), os.listdir(copy.node("node-1"))) == ("", [], [])
-    assert (Spec.load(copy).name, Spec.load(copy).settings) == ("second", {})
+    assert (Spec.load(copy).name, Spec.load(copy).config.save()) == ("second", {})
     assert not (copy.path / "federation").exists()
     assert scheduler_runs(running)
 
@@ -96,7 +97,7 @@ def stopped_by_an_earlier_version(parent: Path) -> Home:
     """Make a cluster that has neither a recorded location nor pid files."""
     home = Home("first", parent)
     home.create()
-    Spec("first", nodes=0, bridged=False, ports={"apiserver-0": 6443}).save(home)
+    stored_spec("first", nodes=0, bridged=False, ports={"apiserver-0": 6443}).save(home)
     (home.pki / "ca.crt").write_text(f"the CA of {parent}")
     cluster = {"name": "mk8s-first", "cluster": {"server": "https://127.0.0.1:6443"}}
     home.kubeconfig.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", "clusters": [cluster]}))

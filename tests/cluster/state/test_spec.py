@@ -1,7 +1,6 @@
 """Tests of the cluster spec, its port allocation and the processes planned from it."""
 
 import os
-import re
 import socket
 import subprocess
 import sys
@@ -10,7 +9,6 @@ from pathlib import Path
 import orjson
 import pytest
 
-from minik8s.checkout import ROOT
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.planning.fullplan import full_plan
@@ -18,13 +16,15 @@ from minik8s.cluster.planning.parts import API, REST, STORE, Plan
 from minik8s.cluster.planning.plan import plan
 from minik8s.cluster.state.home import Home, Reservations, machine_lock, write
 from minik8s.cluster.state.spec import Spec, others
+from minik8s.cluster.state.variants import Bridged
 from minik8s.util.host import system
+from tests.cluster.specs import stored_spec
 from tests.ports import free_port
 from tests.waiting import eventually
 
 
 def whole(**changes: object) -> Spec:
-    spec = Spec("demo", **changes)  # type: ignore[arg-type]
+    spec = stored_spec("demo", **changes)  # type: ignore[arg-type]
     spec.ports = spec.preferred_ports()
     return spec
 
@@ -221,14 +221,8 @@ def test_unreadable_cluster_does_not_block_starting_another(tmp_path: Path, monk
 @pytest.mark.parametrize("rootless", [False, True])
 def test_a_bridged_cluster_has_ingress_ports_on_the_host_only_if_it_is_rootless(rootless: bool) -> None:
     spec = whole(slot=0, rootless=rootless)
-    assert spec.bridged
+    assert isinstance(spec.network, Bridged)
     assert ("ingress/http" in spec.ports) == rootless
-
-
-def test_only_the_model_asks_whether_a_setting_is_present() -> None:
-    question = re.compile(r'"[a-z-]+" (not )?in [\w.]*settings\b|settings\.keys\(\)')
-    files = [file for top in ("cli", "minik8s/cluster", "minik8s/testing") for file in (ROOT / top).rglob("*.py")]
-    assert {file.name for file in files if question.search(file.read_text())} == {"variants.py"}
 
 
 @pytest.mark.parametrize(
@@ -242,12 +236,12 @@ def test_only_the_model_asks_whether_a_setting_is_present() -> None:
     ],
 )
 def test_proxy_mode_is_the_chosen_one_as_far_as_the_packet_filter_allows(chosen, host, mode) -> None:
-    assert Spec("test", settings={"proxy": chosen}, **host).proxy_mode.name == mode
+    assert stored_spec("test", settings={"proxy": chosen}, **host).proxy_mode.name == mode
 
 
 def test_proxy_mode_of_a_newer_version_is_refused() -> None:
     with pytest.raises(ClusterError, match="proxy mode is ebpf, and this version of minik8s has only iptables"):
-        _ = Spec("test", settings={"proxy": "ebpf"}).proxy_mode
+        _ = stored_spec("test", settings={"proxy": "ebpf"}).proxy_mode
 
 
 @pytest.mark.parametrize(("iptables", "mode"), [(True, "iptables"), (False, "userspace")])

@@ -40,7 +40,7 @@ def test_a_control_plane_with_an_external_etcd_has_no_member():
 def test_the_layout_follows_the_settings_and_is_not_stored(settings, layout):
     spec = stored({})
     assert type(spec.layout) is variants.Processes
-    spec.settings.update(settings)
+    spec.config.assign(settings)
     assert type(spec.layout) is layout
     assert not {"role", "store", "layout"} & spec.as_dict().keys()
 
@@ -64,6 +64,6 @@ def test_the_network_is_stored_in_the_fields_of_earlier_releases(fields, network
 def test_a_joined_role_writes_to_the_spec():
     spec = stored({"joined": CONTROL_PLANE | {"store": "https://192.0.2.1:2379"}})
     assert spec.role.promoter_url == "https://192.0.2.1:2379"
-    spec.role.part_from_others(keeps_address=True)
+    spec.config.part_from_others(keeps_address=True)
     spec.joined.address = "192.0.2.3"
-    assert spec.settings == {"joined": CONTROL_PLANE | {"address": "192.0.2.3", "votes": True}}
+    assert spec.config.save() == {"joined": CONTROL_PLANE | {"address": "192.0.2.3", "votes": True}}

@@ -1,6 +1,5 @@
 """Computes the spec that ``mk8s up`` aims for, from its options and the stored spec."""
 
-import copy
 from pathlib import Path
 
 from minik8s.cluster import ClusterError, unsupported
@@ -12,7 +11,6 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.planning.upstream import checks, selection
 from minik8s.cluster.providers import placement
-from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.spec import RUNTIMES, Spec
 from minik8s.cluster.state.variants import Bridged, ExternalStore, Joined, Worker, best_network
 from minik8s.util.host import system
@@ -51,8 +49,7 @@ def _joined_spec(options: UpOptions, stored: Spec) -> Spec:
     if options.config.external_etcd and not isinstance(stored.store, ExternalStore):
         raise ClusterError(f"cluster {name} was made with its own store, and cannot move to an external etcd")
     requested = options.config
-    spec = copy.deepcopy(stored)
-    spec.config.assign(requested.select(sorted(requested.keys().intersection(machine.CLUSTER_SETTINGS))))
+    spec = stored.with_config(stored.config | requested.only(machine.CLUSTER_SETTINGS))
     if requested.gives_flags:
         own = {group: flags for group, flags in stored.config.flags.items() if group not in MODULES}
         spec.config.flags = own | {group: flags for group, flags in requested.flags.items() if group in MODULES}
@@ -179,5 +176,5 @@ def _grown_spec(options: UpOptions, stored: Spec) -> Spec:
     apiservers = stored.apiservers if options.apiservers is None else options.apiservers
     if apiservers > 0:  # up only adds; Spec refuses what is out of range
         apiservers = max(apiservers, stored.apiservers)
-    config = stored.config | ClusterConfig(membership_settings) | options.config
+    config = stored.config | membership_settings | options.config
     return stored.with_config(config, nodes=nodes, apiservers=apiservers)

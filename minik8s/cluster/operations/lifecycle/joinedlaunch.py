@@ -13,7 +13,8 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Action
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import API_BALANCER, API_BALANCER_PORT, Spec
+from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import API_BALANCER, API_BALANCER_PORT
 
 
 class Actions:

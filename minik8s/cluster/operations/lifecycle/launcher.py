@@ -17,7 +17,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.orchestration import Orchestrator
 from minik8s.cluster.state import pidfile
-from minik8s.cluster.state.config import ClusterConfig, PortMapping
+from minik8s.cluster.state.config import PortMapping
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
@@ -81,7 +81,7 @@ class ClusterConfigFile:
             return up(options, progress)
         options.runtime = options.runtime or self._config.runtime
         notes = settings.unread_mounts(self._config, options.runtime or _runtime(options, stored))
-        options.config |= ClusterConfig(podnetwork.settings(self._config, stored, notes.append))
+        options.config |= podnetwork.settings(self._config, stored, notes.append)
         if options.service_cidr is None:
             options.service_cidr = podnetwork.service_cidr(self._config, stored, notes.append)
         _report(notes, progress)
@@ -109,7 +109,7 @@ class ClusterConfigFile:
     ) -> Result:
         config = self._config
         _report([*self.notes, *orchestrator.configure(options, config, self._folder, has_image=has_image)], progress)
-        wanted = ClusterConfig(settings.from_config(config, options.name, self._folder))
+        wanted = settings.from_config(config, options.name, self._folder)
         result = up(options, progress)
         if config.nodes and not options.dry_run:
             names = result.spec.node_names
@@ -119,7 +119,7 @@ class ClusterConfigFile:
         return result
 
     def _fill_settings(self, options: UpOptions) -> None:
-        options.config = ClusterConfig(settings.from_config(self._config, options.name, self._folder)) | options.config
+        options.config = settings.from_config(self._config, options.name, self._folder) | options.config
         if self._config.hollow:
             options.config.hollow = {**self._config.hollow.flags(), **options.config.hollow}
 

@@ -16,7 +16,7 @@ from minik8s.cluster.processes import control
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Settings, Spec
+from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, Joined
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.util.errors import error_text
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 _LEAVE_TIMEOUT = 15.0
 
 
-def scale_up(spec: Spec, count: int) -> tuple[int, Settings]:
+def scale_up(spec: Spec, count: int) -> tuple[int, ClusterConfig]:
     """Compute the spec changes that grow a cluster to ``count`` nodes, reusing the names of removed nodes first.
 
     Return the new ``Spec.nodes``, which counts removed nodes too, and a settings update that lists the nodes that
@@ -38,7 +38,7 @@ def scale_up(spec: Spec, count: int) -> tuple[int, Settings]:
     update = ClusterConfig()
     if removed:
         update.removed_nodes = removed[missing:]
-    return spec.nodes + max(0, missing - len(removed)), update.as_stored()
+    return spec.nodes + max(0, missing - len(removed)), update
 
 
 def running(home: Home) -> Spec:

@@ -20,24 +20,24 @@ from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.planning.upstream.selection import nodes_with
 from minik8s.cluster.processes import control, flagcheck
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state.config import ClusterConfig
+from minik8s.cluster.state.config import stored_key
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
 #: The journal's fact with the settings that last worked. None stands for one that was not set.
 _PREVIOUS = "previous"
 #: The settings that only describe others, and so go back with them.
-_RECORDS = (ClusterConfig.file_versions.key, ClusterConfig.synced.key)
+_RECORDS = (stored_key("file_versions"), stored_key("synced"))
 #: With these, other programs or machines get at the cluster's data, so there is no safe way back.
 _IRREVERSIBLE = {
-    ClusterConfig.upstream.key,
-    ClusterConfig.hollow.key,
-    ClusterConfig.machines.key,
-    ClusterConfig.store_address.key,
-    ClusterConfig.wireguard.key,
+    stored_key("upstream"),
+    stored_key("hollow"),
+    stored_key("machines"),
+    stored_key("store_address"),
+    stored_key("wireguard"),
 }
 #: These change the flags of components that exist already.
-_OF_FLAGS = {ClusterConfig.flags.key, ClusterConfig.replaced_flags.key, ClusterConfig.proxy_mode.key}
+_OF_FLAGS = {stored_key("flags"), stored_key("replaced_flags"), stored_key("proxy_mode")}
 
 
 class Change:
@@ -58,7 +58,7 @@ class Change:
         self._is_checked = is_requested or self._is_running
         #: The flags whose files have changed.
         self.edited = record_versions(spec)
-        names = (self._stored.config | spec.config).keys() - {ClusterConfig.removed_nodes.key, *_RECORDS}
+        names = (self._stored.config | spec.config).save().keys() - {stored_key("removed_nodes"), *_RECORDS}
         new = spec.config.select(names)
         changed = {name: old for name, old in self._stored.config.select(names).items() if old != new[name]}
         self._previous: dict[str, Any] = changed | journal.facts.pop(_PREVIOUS, {})
@@ -69,7 +69,7 @@ class Change:
             return
         if self._changes_encryption():
             _require_readable(self._spec, self._home, self._progress)
-        if ClusterConfig.upstream.key in self._previous:  # the flags may be meant for the other binary
+        if stored_key("upstream") in self._previous:  # the flags may be meant for the other binary
             return
         alike = {(process.module, frozenset(flags)): process for process, flags in self.affected()}
         for process in alike.values():

@@ -405,7 +405,7 @@ def _part_from_others(staged: Home, spec: Spec, home: Home, former: str, progres
         changes[sharedsettings.KEY] = None  # a new CA could not decrypt it; the host agent stores this machine's copy
         progress.note(f"to take the saved machine's place, give this one the address {address} before up")
         progress.note("otherwise up makes it a separate cluster, with new CAs")
-    spec.role.part_from_others(keeps_address=not is_elsewhere)
+    spec.config.part_from_others(keeps_address=not is_elsewhere)
     if not spec.role.store_address:
         return changes  # `up` relocates a store that has only local members
     return {**localize.changes(values, spec, home, former, keys_in=staged), **changes}

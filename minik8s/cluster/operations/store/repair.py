@@ -368,7 +368,7 @@ def _replace_members(home: Home, spec: Spec, report: Report, source: str, progre
     if not source:
         rebuilding.require_all_local(home, spec, contents)
     elif spec.role.joined_through:
-        spec.role.part_from_others(keeps_address=True)
+        spec.config.part_from_others(keeps_address=True)
         spec.save(home)
     for member, reason in report.damaged.items():
         progress.note(f"{member}: {reason}")

@@ -6,13 +6,13 @@ from ipaddress import ip_network
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.state.config import ClusterConfig
-from minik8s.cluster.state.spec import KIND_POD_CIDR, Settings, Spec
+from minik8s.cluster.state.spec import KIND_POD_CIDR, Spec
 from minik8s.cluster.unsupported import Unapplied
 
 _NODE_PREFIX = 24
 
 
-def settings(config: Cluster, stored: Spec | None, note: Callable[[str], None]) -> Settings:
+def settings(config: Cluster, stored: Spec | None, note: Callable[[str], None]) -> ClusterConfig:
     """Return the settings of a new cluster. A ``stored`` one keeps its own, with a note if the file has others."""
     networking = config.networking
     default = KIND_POD_CIDR if networking.disableDefaultCNI else ""
@@ -27,15 +27,14 @@ def settings(config: Cluster, stored: Spec | None, note: Callable[[str], None]) 
             note(_fixed("podSubnet", stored.cluster_cidr, stored))
         if networking.disableDefaultCNI != stored.has_own_cni:
             note(_fixed("disableDefaultCNI", str(stored.has_own_cni).lower(), stored))
-        return {}
+        return ClusterConfig()
     if not pod_range:
-        return {}
+        return ClusterConfig()
     _check_size(pod_range, config)
-    result = ClusterConfig()
-    result.pod_subnet = pod_range
+    result = ClusterConfig(pod_subnet=pod_range)
     if networking.disableDefaultCNI:
         result.own_cni = True
-    return result.as_stored()
+    return result
 
 
 def service_cidr(config: Cluster, stored: Spec | None, note: Callable[[str], None]) -> str | None:

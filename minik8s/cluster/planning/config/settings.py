@@ -1,4 +1,4 @@
-"""Converts a validated configuration to the :class:`cluster.state.spec.Settings` stored in ``cluster.json``."""
+"""Converts a validated configuration to the cluster's settings."""
 
 import re
 from collections.abc import Iterator
@@ -13,7 +13,6 @@ from minik8s.cluster.planning import flagfiles, listen
 from minik8s.cluster.planning.config.schema import Cluster, Node
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.config import ClusterConfig, PortMapping
-from minik8s.cluster.state.spec import Settings
 from minik8s.cluster.unsupported import Unapplied
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
@@ -32,8 +31,8 @@ _RESERVED_FLAGS = re.compile(
 )
 
 
-def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
-    """Convert a configuration to the stored settings. Relative paths are resolved against ``folder``."""
+def from_config(config: Cluster, cluster: str, folder: Path) -> ClusterConfig:
+    """Convert a configuration to settings. Relative paths are resolved against ``folder``."""
     nodes = [Node()] if config.nodes is None else config.nodes
     names = list(node_names(nodes, cluster))
     if duplicates := sorted({name for name in names if names.count(name) > 1}):
@@ -73,7 +72,7 @@ def from_config(config: Cluster, cluster: str, folder: Path) -> Settings:
     result.trusted_proxies = config.ingress.trustedProxies
     result.disabled_addons = [name for name, is_on in config.addons if not is_on]
     result.upstream = _upstream(config, dict(zip(names, nodes, strict=True)), folder)
-    return result.as_stored()
+    return result
 
 
 def _replaced_flags(config: Cluster) -> list[str]:

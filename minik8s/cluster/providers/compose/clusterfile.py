@@ -7,7 +7,6 @@ from minik8s.cluster.planning.config import settings
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.upstream.selection import CONTROL_PLANE
-from minik8s.cluster.state.config import ClusterConfig
 
 #: The patches have been merged into the other fields.
 _FIELDS = {"apiVersion", "name", "nodes", "etcd", "apiservers", "flags", "manifests", "kubeadmConfigPatches"}
@@ -37,7 +36,7 @@ def check(config: Cluster, *, has_image: bool = False) -> None:
 
 def fill(options: UpOptions, config: Cluster, folder: Path) -> None:
     """Give ``options`` the file's flags and, where they have none, its size."""
-    wanted = ClusterConfig(settings.from_config(config, options.name, folder))
+    wanted = settings.from_config(config, options.name, folder)
     options.config.flags = {name: each for name, each in wanted.flags.items() if name in CONTROL_PLANE}
     options.config.replaced_flags = wanted.replaced_flags
     options.provider = options.provider or "compose"

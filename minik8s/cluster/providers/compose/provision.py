@@ -15,7 +15,6 @@ from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.providers.compose import files, hostcopies, snap
 from minik8s.cluster.providers.compose.project import Project, compose_command, variables_of
-from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home, root, write
 from minik8s.cluster.state.spec import Spec, others
 from minik8s.cluster.state.variants import ComposeNetwork
@@ -23,7 +22,7 @@ from minik8s.util.host import system
 
 _EDIT = "change docker-compose.yml in a clone instead"
 #: Those that Compose can run.
-_SETTINGS = {ClusterConfig.kind.key, ClusterConfig.flags.key, ClusterConfig.replaced_flags.key}
+_SETTINGS = {"kind", "flags", "replaced_flags"}
 #: Endpoint -> its variable in the Compose file, and its preferred port.
 _PORTS = {
     "apiserver-0": ("MK8S_API_PORT", 6443),
@@ -76,7 +75,7 @@ def _check(options: UpOptions) -> None:
         "--layout or --upstream": options.layout or options.upstream,
         "--kubernetes-version: use --provider supervisor, on Linux": options.kubernetes_version is not None,
         "hollow nodes": options.hollow_nodes is not None or options.config.uses_hollow_nodes,
-        f"--listen or --faults: {_EDIT}": options.config.keys() - _SETTINGS,
+        f"--listen or --faults: {_EDIT}": options.config.given() - _SETTINGS,
     }
     for arguments in options.config.flags.values():
         flagfiles.pack(arguments)  # raises if a file is missing

@@ -19,8 +19,8 @@ from minik8s.cluster.providers.interface import Action, Launch, Startup
 from minik8s.cluster.providers.supervisor import allocation
 from minik8s.cluster.state import inventory, pidfile
 from minik8s.cluster.state.home import Home, machine_lock
-from minik8s.cluster.state.spec import API_BALANCER, Spec
-from minik8s.cluster.state.variants import Bridged, HostBridge
+from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import API_BALANCER, Bridged, HostBridge
 from minik8s.util import optional
 from minik8s.util.linux import nfttrial, xtables
 

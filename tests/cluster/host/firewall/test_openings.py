@@ -19,6 +19,7 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.util.linux import rulewatch
 from minik8s.util.linux.nftables import Nftables
 from tests.cluster.machines.lan import Lan
+from tests.cluster.specs import stored_spec
 from tests.security.wires import inside, run, sysctl
 from tests.waiting import eventually
 
@@ -218,7 +219,7 @@ def monitored(lan, tmp_path):
     with contextlib.ExitStack() as cleanup:
 
         def start(**fields):
-            spec = Spec(home.name, slot=7, ports={"apiserver-0": API}, **fields)
+            spec = stored_spec(home.name, slot=7, ports={"apiserver-0": API}, **fields)
             spec.save(home)
             cleanup.callback(network.remove, spec, str(home.path))
             network.ensure(spec, str(home.path))

@@ -21,6 +21,7 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.net import resolvconf
 from minik8s.util.linux import netns
 from minik8s.util.linux.nftables import Nftables
+from tests.cluster.specs import stored_spec
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "ip6tables-restore")]
@@ -74,7 +75,7 @@ def reaches(namespace: str, address: str) -> bool:
 @contextlib.contextmanager
 def cluster(**fields: object) -> Iterator[str]:
     """Set up a cluster's network, and yield its node's namespace."""
-    spec = Spec(f"edge{os.getpid()}", ports={"apiserver-0": 6443}, **fields)
+    spec = stored_spec(f"edge{os.getpid()}", ports={"apiserver-0": 6443}, **fields)
     try:
         network.ensure(spec, OWNER)
         yield spec.namespace("node-1")
@@ -124,7 +125,7 @@ def test_the_machines_own_route_to_the_subnet_is_neither_replaced_nor_deleted() 
 @pytest.mark.parametrize("iptables", [True, False], ids=["iptables", "nft"])
 def test_joined_machine_rejects_unassigned_service_addresses(iptables: bool) -> None:
     here = {"pods": "10.64.128.0/17", "first": "192.0.2.1", "address": "192.0.2.2"}
-    spec = Spec("joined", bridged=False, settings={"joined": here}, iptables=iptables, nftables=not iptables)
+    spec = stored_spec("joined", bridged=False, settings={"joined": here}, iptables=iptables, nftables=not iptables)
     node = {"metadata": {"name": "node-1"}, "spec": {"podCIDR": "10.64.130.0/24"}}
     state = routing.for_joined_host(spec, [node])
     assert state.rules[0] == "-i cbr0 -d 10.96.0.0/16 -j REJECT"

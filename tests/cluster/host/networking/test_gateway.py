@@ -12,13 +12,14 @@ from minik8s.cluster.planning.config import settings
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 
 @pytest.mark.parametrize(("file", "stand_in"), [(None, True), ({}, True), ({"ingress": {"standIn": False}}, False)])
 def test_cluster_file_turns_the_ingress_stand_in_off(file: Any, stand_in: bool) -> None:
-    spec = Spec(
-        "shop", settings={} if file is None else settings.from_config(Cluster.model_validate(file), "shop", Path("/"))
+    spec = stored_spec(
+        "shop",
+        settings={} if file is None else settings.from_config(Cluster.model_validate(file), "shop", Path("/")).save(),
     )
     spec.ports = spec.preferred_ports()
     [ingress] = [one for one in full_plan(spec, Home("shop", Path("/home"))).on_demand if one.name == "ingress"]
@@ -27,7 +28,7 @@ def test_cluster_file_turns_the_ingress_stand_in_off(file: Any, stand_in: bool) 
 
 def test_cluster_file_names_the_trusted_proxies() -> None:
     file = Cluster.model_validate({"ingress": {"trustedProxies": ["10.64.0.1", "192.0.2.0/24"]}})
-    spec = Spec("shop", settings=settings.from_config(file, "shop", Path("/")))
+    spec = stored_spec("shop", settings=settings.from_config(file, "shop", Path("/")).save())
     spec.ports = spec.preferred_ports()
     [ingress] = [one for one in full_plan(spec, Home("shop", Path("/home"))).on_demand if one.name == "ingress"]
     assert options.read(ingress.flags).trusted_proxies == ("10.64.0.1/32", "192.0.2.0/24")
@@ -39,7 +40,7 @@ def test_cluster_file_names_the_trusted_proxies() -> None:
 @pytest.mark.parametrize("off", ["", "loadBalancer", "ingress", "storage", "metrics", "dns", "dashboard"])
 def test_cluster_file_switches_each_addon_off(off: str) -> None:
     file = Cluster.model_validate({"addons": {off: False}} if off else {})
-    spec = Spec("shop", bridged=True, settings=settings.from_config(file, "shop", Path("/")))
+    spec = stored_spec("shop", bridged=True, settings=settings.from_config(file, "shop", Path("/")).save())
     spec.ports = spec.preferred_ports()
     plan = full_plan(spec, Home("shop", Path("/home")))
     flags = {process.name: process.flags for process in plan.processes + plan.on_demand}

@@ -19,8 +19,9 @@ from minik8s.cluster.providers.compose import provision
 from minik8s.cluster.providers.supervisor import allocation
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 from minik8s.net import resolvconf
+from tests.cluster.specs import stored_spec
 from tests.kubelet.cri.conftest import own_network
 from tests.security.wires import run
 
@@ -46,7 +47,7 @@ def shell(command):
 def create(home, settings=None, **options):
     """Choose a new cluster's ranges as ``up`` does. Return its spec, and what was said."""
     output = io.StringIO()
-    spec = Spec(home.name, settings=settings or {}, ports={"apiserver-0": 6443})
+    spec = stored_spec(home.name, settings=settings or {}, ports={"apiserver-0": 6443})
     serviceranges.choose(spec, home, UpOptions(**options), Progress(output))
     allocation._allocate_subnet(spec, home, [], set(), UpOptions(**options), Progress(output))
     return spec, output.getvalue()
@@ -87,7 +88,7 @@ def test_dual_stack_cluster_avoids_ipv6_networks(home):
     spec, output = create(home, {"dual": True})
     assert (spec.cluster_cidr6, spec.service_cidr6) == ("fd00:10:65::/56", "fd00:10:112::/112")
     assert output.count("this cluster gets") == 2
-    assert len(overlaps.problems(Spec("earlier", settings={"dual": True}))) == 2
+    assert len(overlaps.problems(stored_spec("earlier", settings={"dual": True}))) == 2
 
 
 def test_subnet_gives_way_to_a_chosen_service_range(home):
@@ -97,7 +98,7 @@ def test_subnet_gives_way_to_a_chosen_service_range(home):
 def test_rootless_cluster_hides_neither_a_network_nor_its_service_range(home):
     shell("ip route add 10.65.4.0/22 dev tun0")
     output = io.StringIO()
-    spec = Spec(home.name, rootless=True, settings={"service-subnet": "10.64.0.0/20"})
+    spec = stored_spec(home.name, rootless=True, settings={"service-subnet": "10.64.0.0/20"})
     allocation._choose_private_subnet(spec, Progress(output))
     assert "10.65.4.0/22 on tun0: this cluster gets 10.66.0.0/16" in output.getvalue()
     assert overlaps.problems(spec) == []
@@ -118,7 +119,7 @@ def test_later_overlap_of_each_range_is_named(home):
     assert "the Service range 10.96.0.0/16 overlaps the route to 10.96.9.0/24 on tun0 in table 52" in services
     assert "the pod range 10.200.0.0/16" in pods
     assert subnet.endswith(f"mk8s up --name {home.name}")
-    spec.rootless = True
+    spec.network = Rootless()
     assert "fix:" not in overlaps.problems(spec)[2]
 
 
@@ -147,7 +148,7 @@ def test_when_no_subnet_is_free_for_compose_the_suggested_prefix_is_taken(home, 
         provision.desired_spec(options, home, None)
     variable, prefix = re.search(r"set (\w+), such as to (\S+)", str(raised.value)).groups()
     monkeypatch.setenv(variable, prefix)
-    assert provision.desired_spec(options, home, None).settings["compose"][variable] == prefix
+    assert provision.desired_spec(options, home, None).config.compose[variable] == prefix
     assert not network.clash(f"{prefix}.0/24", overlaps.machine_routes(4))
 
 
@@ -183,7 +184,7 @@ def test_firewall_is_blamed_only_if_it_denies_something(home):
 
 
 def test_loopback_port_is_the_clusters_only_if_one_of_its_processes_listens_at_that_address(home):
-    spec = Spec(home.name, rootless=True)
+    spec = stored_spec(home.name, rootless=True)
     home.create()
     with socket.create_server(("127.0.0.1", 30080)):
         assert f"(pid {os.getpid()})" in ownership.stranger_at(spec, home, "127.0.0.1", 30080)

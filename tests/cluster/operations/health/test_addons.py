@@ -8,6 +8,7 @@ from minik8s.cluster.operations.health import addons
 from minik8s.cluster.providers.supervisor import processtable
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 
 def pod(reason=None):
@@ -28,7 +29,7 @@ def pod(reason=None):
 async def test_one_in_pods_is_a_problem_if_they_all_fail(pods, is_problem):
     client = MagicMock()
     client.resource.return_value.list = AsyncMock(side_effect=[{"items": pods}, {"items": []}])
-    problems = await addons.problems(Spec("demo", settings={"addon-pods": True}), client)
+    problems = await addons.problems(stored_spec("demo", settings={"addon-pods": True}), client)
     expected = "the add-on dns cannot start (CrashLoopBackOff); see: mk8s why pod/dns-1 -n kube-system"
     assert problems == [expected] * is_problem
 

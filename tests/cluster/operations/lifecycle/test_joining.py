@@ -13,13 +13,13 @@ from minik8s.cluster.operations.workflow.journal import Journal
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 
 def test_a_dry_run_of_up_lists_the_steps_of_the_launch(tmp_path):
     home = Home("demo", tmp_path)
     home.create()
-    Spec("demo", bridged=False, settings={"joined": {"node": "second"}}).save(home)
+    stored_spec("demo", bridged=False, settings={"joined": {"node": "second"}}).save(home)
     inventory.record_location(home)
     progress = Mock()
     up.up(up.UpOptions("demo", parent=tmp_path, dry_run=True), progress)
@@ -32,7 +32,7 @@ def test_a_dry_run_of_up_lists_the_steps_of_the_launch(tmp_path):
 def test_one_that_got_the_new_ca_but_not_its_keys_renews_again(tmp_path, left_by):
     home = Home("demo", tmp_path)
     home.create()
-    Spec("demo", settings={"joined": {"node": "second", "members": ""}}).save(home)
+    stored_spec("demo", settings={"joined": {"node": "second", "members": ""}}).save(home)
     Pki(home.pki).authority("ca", "demo")
     trusted = discovery.pin(keyfiles.read_certificate(home.pki / "ca.crt"))
 

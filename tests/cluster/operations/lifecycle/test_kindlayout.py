@@ -14,7 +14,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import files
 from minik8s.cluster.providers.kubeadm import addons, staticpods
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 pytestmark = pytest.mark.linux
 
@@ -31,7 +31,7 @@ def home(tmp_path, monkeypatch):
 
 
 def chosen(home, settings=(), **fields):
-    spec = Spec("kind", settings=dict(settings), **fields)
+    spec = stored_spec("kind", settings=dict(settings), **fields)
     spec = kindlayout.choose(spec, home, Progress(), may_use_layout=True)
     return replace(spec, ports=spec.preferred_ports())
 
@@ -51,7 +51,7 @@ def chosen(home, settings=(), **fields):
 )
 def test_what_stands_in_the_way_of_system_pods_is_named(home, capsys, settings, fields, kept, note):
     spec = chosen(home, settings, **fields)
-    assert spec.settings.keys() & {"layout", "addon-pods"} == kept
+    assert spec.config.save().keys() & {"layout", "addon-pods"} == kept
     output = "".join(capsys.readouterr())
     assert note in output
     assert bool(note) == bool(output)
@@ -92,7 +92,7 @@ def test_a_kubelet_of_kind_that_sees_the_machine_keeps_host_paths_apart(home, se
 
 
 def test_a_kubelet_of_kind_under_compose_keeps_host_paths_apart(tmp_path):
-    files.write(tmp_path, Spec("kind", settings={"kind": KIND | {"host-paths": "node"}, "compose": {}}))
+    files.write(tmp_path, stored_spec("kind", settings={"kind": KIND | {"host-paths": "node"}, "compose": {}}))
     assert "MK8S_HOST_PATHS=node" in (tmp_path / ".env").read_text().splitlines()
     assert "--host-paths=${MK8S_HOST_PATHS:-machine}" in (tmp_path / "docker-compose.yml").read_text()
 

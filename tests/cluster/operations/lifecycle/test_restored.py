@@ -17,6 +17,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 QUIET = Progress(quiet=True)
 POD = "/registry/pods/shop/web-1"
@@ -218,7 +219,7 @@ def kill(journal, phases):
 
 def kill_and_stop(home, journal, phases):
     kill(journal, phases)
-    Spec("demo", bridged=False).save(home)
+    stored_spec("demo", bridged=False).save(home)
     inventory.record_location(home)
     down.take_down(home, QUIET, purge=False)
 

@@ -18,8 +18,10 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Startup
 from minik8s.cluster.providers.supervisor import allocation
 from minik8s.cluster.state import inventory, origin
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 from tests.ports import free_port
 
 DUAL = {"dual": True}
@@ -31,41 +33,41 @@ def shape(options: UpOptions, before: Spec | None = None, why_not: str = "") -> 
 
 @pytest.mark.binary("ip6tables")
 def test_dual_stack_requires_node_network_namespaces() -> None:
-    assert shape(UpOptions(settings=DUAL)).dual
+    assert shape(UpOptions(config=ClusterConfig.load(DUAL))).dual
     with pytest.raises(
         ClusterError, match="ipFamily: dual needs nodes with networks of their own, and iptables is missing"
     ):
-        shape(UpOptions(settings=DUAL), why_not="iptables is missing")
+        shape(UpOptions(config=ClusterConfig.load(DUAL)), why_not="iptables is missing")
 
 
 def test_ip_families_of_an_existing_cluster_cannot_change() -> None:
     """Existing nodes and objects already have their addresses."""
-    assert shape(UpOptions(), Spec("demo", settings=DUAL)).dual
+    assert shape(UpOptions(), stored_spec("demo", settings=DUAL)).dual
     for before, wanted in (({}, DUAL), (DUAL, {"dual": False})):
         with pytest.raises(ClusterError, match=r"to change networking\.ipFamily take it down with its data"):
-            shape(UpOptions(settings=wanted), Spec("demo", settings=before))
+            shape(UpOptions(config=ClusterConfig.load(wanted)), stored_spec("demo", settings=before))
 
 
 def test_other_machines_do_not_join_the_kubeadm_layout() -> None:
     with pytest.raises(ClusterError, match="cannot join a cluster with the kubeadm layout"):
-        tokens.joinable(Spec("demo", settings={"layout": "kubeadm"}))
+        tokens.joinable(stored_spec("demo", settings={"layout": "kubeadm"}))
 
 
 def test_other_machines_do_not_join_a_cluster_with_ipv6() -> None:
     with pytest.raises(ClusterError, match="cannot join a dual-stack cluster"):
-        tokens.joinable(Spec("demo", settings={**DUAL, "hosts": ["192.0.2.1"]}))
+        tokens.joinable(stored_spec("demo", settings={**DUAL, "hosts": ["192.0.2.1"]}))
 
 
 def test_dual_stack_is_rejected_if_the_kernel_has_no_ipv6(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ipv6, "_CONF", Path("/nowhere"))
     with pytest.raises(ClusterError, match="impossible here: the kernel has no IPv6"):
-        shape(UpOptions(settings=DUAL))
+        shape(UpOptions(config=ClusterConfig.load(DUAL)))
 
 
 def test_a_rootless_cluster_keeps_its_ports_when_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("MK8S_HOME", str(tmp_path))
     home = Home("demo")
-    spec = Spec("demo", rootless=True)
+    spec = stored_spec("demo", rootless=True)
     home.create()
     spec.ports = {endpoint: free_port() for endpoint in spec.preferred_ports()}
     before = dict(spec.ports)
@@ -134,7 +136,7 @@ def test_a_moved_cluster_is_not_claimed_by_a_dry_run_or_before_a_refusal(flag, c
     former = Home("former")
     inventory.record(former)
     inventory.record_location(former)
-    Spec("former", nodes=0, bridged=False).save(former)
+    stored_spec("former", nodes=0, bridged=False).save(former)
     moved = former.path.rename(tmp_path / "default")
 
     assert lifecycle.up([flag]) == code

@@ -8,7 +8,7 @@ import pytest
 from minik8s.cluster.machines import controlplanes, store, storepeers
 from minik8s.cluster.operations.nodes import membership
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 MEMBERS = [{"ID": "1", "name": "etcd-0"}, {"ID": "2", "name": "etcd-old"}]
 
@@ -19,7 +19,7 @@ async def test_an_unlisted_node_takes_only_its_own_store_member_along(
 ) -> None:
     home = Home("demo", tmp_path)
     home.create()
-    spec = Spec("demo", bridged=False, settings={"store": "192.0.2.1"})
+    spec = stored_spec("demo", bridged=False, settings={"store": "192.0.2.1"})
     spec.ports = spec.preferred_ports()
     spec.save(home)
     expel = AsyncMock()

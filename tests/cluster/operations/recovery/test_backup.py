@@ -122,7 +122,7 @@ def test_save_refuses_a_volume_whose_pods_may_run_and_cannot_be_frozen(tmp_path:
 def test_save_refuses_a_missing_volume_and_names_what_it_leaves_out(tmp_path: Path) -> None:
     home = stopped_cluster(tmp_path / "home")
     spec = Spec.load(home)
-    spec.settings["flags"] = {"kubelet": ["--resolv-conf=/etc/resolv.conf"]}
+    spec.config.flags = {"kubelet": ["--resolv-conf=/etc/resolv.conf"]}
     spec.save(home)
     metadata = {"annotations": {"pv.kubernetes.io/provisioned-by": "minik8s.io/local"}}
     volumes = {

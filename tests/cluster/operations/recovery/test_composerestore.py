@@ -22,6 +22,7 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.operations.stopped import KEY, VALUE, stored
+from tests.cluster.specs import stored_spec
 
 QUIET = Progress(quiet=True)
 CLAIM = "local-volumes/pvc-1/notes"
@@ -40,7 +41,9 @@ def volumes(tmp_path, monkeypatch):
         shutil.rmtree(root, ignore_errors=True)
         home = Home(selection.COMPOSE, toolbox.PKI / "clusters")
         home.create()
-        Spec(home.name, runtime="docker", bridged=False, settings={"compose": {"COMPOSE_PROJECT_NAME": "x"}}).save(home)
+        stored_spec(
+            home.name, runtime="docker", bridged=False, settings={"compose": {"COMPOSE_PROJECT_NAME": "x"}}
+        ).save(home)
         for link in (home.etcd("etcd-0"), home.node("node-1")):
             (root / link.name).mkdir()
             link.parent.mkdir(exist_ok=True)

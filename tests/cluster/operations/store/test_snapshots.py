@@ -11,8 +11,8 @@ from minik8s.cluster.operations import scheduledsnapshot
 from minik8s.cluster.operations.store import repair, snapshots
 from minik8s.cluster.processes import snapshotschedule
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
 from minik8s.util.host import diskspace
+from tests.cluster.specs import stored_spec
 
 
 def pod(phase: str = "Running", uid: str = "1", text: str = "a", **meta: Any) -> bytes:
@@ -113,13 +113,13 @@ def test_snapshot_name_cannot_be_a_path(tmp_path: Any) -> None:
     ],
 )
 def test_which_machines_schedule_snapshots(tmp_path, settings, keep):
-    assert snapshotschedule.retention(Spec("a", settings=settings), Home("a", tmp_path)) == keep
+    assert snapshotschedule.retention(stored_spec("a", settings=settings), Home("a", tmp_path)) == keep
 
 
 def test_the_last_scheduled_snapshots_survive_a_clock_that_goes_back_and_a_full_disk(tmp_path, monkeypatch):
     home = Home("a", tmp_path)
     home.create()
-    spec = Spec("a", settings={"snapshots": {"keep": 2}})
+    spec = stored_spec("a", settings={"snapshots": {"keep": 2}})
     spec.save(home)
     objects = {"/registry/pods/a/web": pod()}
     for number in (1, 2, 3):

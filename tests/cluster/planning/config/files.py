@@ -8,7 +8,7 @@ from minik8s.cluster.planning.config import loader, settings
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 
 def read(folder: Path, text: str) -> tuple[Cluster, list[str]]:
@@ -29,10 +29,10 @@ def api_server(**fields):
 
 
 def settings_of(folder, text):
-    return settings.from_config(read(folder, text)[0], "shop", folder)
+    return settings.from_config(read(folder, text)[0], "shop", folder).save()
 
 
 def planned(found: dict[str, Any], **shape: Any) -> dict[str, tuple[str, ...]]:
-    spec = Spec("shop", nodes=len(found["names"]), settings=found, **shape)
+    spec = stored_spec("shop", nodes=len(found["names"]), settings=found, **shape)
     spec.ports = spec.preferred_ports()
     return {process.name: process.flags for process in full_plan(spec, Home("shop", Path("/home"))).processes}

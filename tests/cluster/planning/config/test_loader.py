@@ -144,7 +144,7 @@ nodes:
 def test_kind_configuration_is_translated_to_settings(tmp_path: Path) -> None:
     config, notes = read(tmp_path, KIND)
     assert notes == []
-    found = settings.from_config(config, "shop", tmp_path)
+    found = settings.from_config(config, "shop", tmp_path).save()
     assert found["names"] == ["shop-control-plane", "shop-worker", "shop-worker2"]
     master = "node-role.kubernetes.io/control-plane"
     assert found["nodes"]["shop-control-plane"] == {
@@ -187,7 +187,7 @@ def test_k3d_configuration_is_translated_to_settings(tmp_path: Path) -> None:
     assert notes == ["image cannot be applied: leave it out, or write a cluster file of minik8s"]
     assert not config.addons.ingress
     assert (config.name, config.networking.apiServerPort) == ("shop", 6445)
-    found = settings.from_config(config, "shop", tmp_path)
+    found = settings.from_config(config, "shop", tmp_path).save()
     assert found["names"] == ["k3d-shop-server-0", "k3d-shop-agent-0", "k3d-shop-agent-1"]
     assert found["nodes"]["k3d-shop-agent-1"]["labels"] == {"tier": "front"}
     assert found["published"] == [
@@ -210,13 +210,13 @@ def test_k3d_configuration_is_translated_to_settings(tmp_path: Path) -> None:
 def test_k3d_port_ranges_and_node_filters(tmp_path, port, filters, published, notes):
     text = f"apiVersion: k3d.io/v1alpha5\nagents: 3\nports: [{{port: '{port}', nodeFilters: ['{filters}']}}]"
     config, found_notes = read(tmp_path, text)
-    found = settings.from_config(config, "a", tmp_path)["published"]
+    found = settings.from_config(config, "a", tmp_path).save()["published"]
     assert [[host, node.removeprefix("k3d-default-"), target] for _, _, host, node, target in found] == published
     assert [type(note) for note in found_notes] == [Unapplied] * notes
 
 
 def test_empty_list_of_nodes_means_no_nodes(tmp_path):
-    assert settings.from_config(read(tmp_path, "nodes: []")[0], "a", tmp_path)["names"] == []
+    assert settings.from_config(read(tmp_path, "nodes: []")[0], "a", tmp_path).save()["names"] == []
 
 
 def test_scalars_are_read_as_kind_reads_them(tmp_path: Path) -> None:

@@ -11,11 +11,12 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.util.linux.rtnetlink import BOOT, Route
 from tests.cluster.planning.config.files import read
+from tests.cluster.specs import stored_spec
 
 
 def converted(folder, text, stored=None):
     notes = []
-    return podnetwork.settings(read(folder, text)[0], stored, notes.append), notes
+    return podnetwork.settings(read(folder, text)[0], stored, notes.append).save(), notes
 
 
 @pytest.mark.parametrize(
@@ -37,7 +38,7 @@ def test_existing_cluster_keeps_its_pod_network_and_says_so(tmp_path):
     assert settings == {}
     assert "created with 10.64.128.0/17" in about_range
     assert "disableDefaultCNI cannot change" in about_plugin
-    assert converted(tmp_path, text, Spec("same", settings=converted(tmp_path, text)[0])) == ({}, [])
+    assert converted(tmp_path, text, stored_spec("same", settings=converted(tmp_path, text)[0])) == ({}, [])
 
 
 @pytest.mark.parametrize(
@@ -67,10 +68,10 @@ def test_unusable_range_is_refused(tmp_path, cidr, error):
 def test_range_in_use_is_refused_with_its_user(tmp_path, monkeypatch, cidr, error):
     first = Home("first", tmp_path)
     first.create()
-    Spec("first", slot=1, settings={"pod-subnet": "10.244.0.0/16"}).save(first)
+    stored_spec("first", slot=1, settings={"pod-subnet": "10.244.0.0/16"}).save(first)
     lan = Route(ip_network("192.168.1.0/24"), None, 2, BOOT)
     monkeypatch.setattr(network, "all_links", lambda: {"mk8s1": {"ifalias": str(first.path)}, "wlan0": {}})
     monkeypatch.setattr(network, "foreign_routes", lambda owner: [(lan, "wlan0")])
     with pytest.raises(ClusterError, match=error):
-        podsubnet.check_free(Spec("second", settings={"pod-subnet": cidr}), "/second")
-    podsubnet.check_free(Spec("second", rootless=True, settings={"pod-subnet": "10.244.0.0/16"}), "/second")
+        podsubnet.check_free(stored_spec("second", settings={"pod-subnet": cidr}), "/second")
+    podsubnet.check_free(stored_spec("second", rootless=True, settings={"pod-subnet": "10.244.0.0/16"}), "/second")

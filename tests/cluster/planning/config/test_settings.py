@@ -11,12 +11,12 @@ from minik8s.cluster.planning.config import nodes, settings
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
 from tests.cluster.planning.config.files import planned
+from tests.cluster.specs import stored_spec
 
 
 def of(**fields: Any) -> dict[str, Any]:
-    return settings.from_config(Cluster.model_validate(fields), "shop", Path("/beside"))
+    return settings.from_config(Cluster.model_validate(fields), "shop", Path("/beside")).save()
 
 
 def test_configured_flags_are_appended_to_their_component() -> None:
@@ -52,7 +52,7 @@ def test_nftables_proxy_mode_applies_only_to_bridged_nodes() -> None:
 
 
 def test_node_addresses_follow_node_order_not_names() -> None:
-    spec = Spec("shop", nodes=3, settings=of(nodes=[{"name": "b"}, {"name": "a-1"}]))
+    spec = stored_spec("shop", nodes=3, settings=of(nodes=[{"name": "b"}, {"name": "a-1"}]))
     assert spec.node_names == ["b", "a-1", "node-3"]
     assert [spec.node_address(name) for name in spec.node_names] == ["10.64.0.11", "10.64.0.12", "10.64.0.13"]
     assert len({spec.link(name) for name in spec.node_names}) == 3
@@ -61,7 +61,7 @@ def test_node_addresses_follow_node_order_not_names() -> None:
 def test_changing_listen_names_changes_the_api_servers_certificate_and_flags() -> None:
     seen = set()
     for host in ("192.0.2.7", "box.example"):
-        spec = Spec("shop", settings=of(listen=[host]))
+        spec = stored_spec("shop", settings=of(listen=[host]))
         spec.ports = spec.preferred_ports()
         found = full_plan(spec, Home("shop", Path("/home")))
         [request] = [request for request in found.certificates if host in request.sans]

@@ -5,7 +5,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.upstream import checks
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 #: Answers like an upstream component.
 COMPONENT = """#!/bin/sh
@@ -22,7 +22,7 @@ def preflight(folder, component, text=COMPONENT, mode=0o755, settings=(), **spec
     if text is not None:
         binary.write_text(text)
         binary.chmod(mode)
-    made = Spec("demo", settings={"upstream": {component: str(binary)}, **dict(settings)}, **spec)
+    made = stored_spec("demo", settings={"upstream": {component: str(binary)}, **dict(settings)}, **spec)
     checks.preflight(made, Home("demo", folder))
     return made
 

@@ -10,16 +10,17 @@ from minik8s.cluster.certs import credentials
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.upstream.selection import BINARIES
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Rootless
 from minik8s.controllers import options as controller_options
 from minik8s.proxy import options as proxy_options
 from tests.cluster.planning.upstream.flags import HOME, flags
+from tests.cluster.specs import stored_spec
 
 ALL = {component: f"/k/{binary}" for component, binary in BINARIES.items()}
 
 
 def spec_of(upstream, nodes=1, **settings):
-    spec = Spec("demo", nodes=nodes, settings={"upstream": upstream, **settings} if upstream else settings)
+    spec = stored_spec("demo", nodes=nodes, settings={"upstream": upstream, **settings} if upstream else settings)
     spec.ports = spec.preferred_ports()
     return spec
 
@@ -142,7 +143,7 @@ def test_the_uid_header_that_old_releases_refuse_is_set_only_by_the_user():
 
 def test_without_root_the_port_of_upstreams_api_server_is_relayed():
     spec = spec_of({"apiserver": "/k/binary"})
-    spec.rootless = True
+    spec.network = Rootless()
     spec.ports = spec.preferred_ports()
     planned = {process.name: process for process in full_plan(spec, HOME).processes}
     assert not planned["apiserver-0"].listens

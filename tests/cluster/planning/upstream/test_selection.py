@@ -8,7 +8,7 @@ from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
 from minik8s.cluster.operations.lifecycle.up import UpOptions
 from minik8s.cluster.planning.config import loader, settings, upstreamflag
 from minik8s.cluster.planning.upstream import selection
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 
 def after(stored, *arguments, **options):
@@ -16,7 +16,7 @@ def after(stored, *arguments, **options):
 
 
 def stored(**upstream):
-    return Spec("demo", nodes=2, settings={"upstream": upstream} if upstream else {})
+    return stored_spec("demo", nodes=2, settings={"upstream": upstream} if upstream else {})
 
 
 @pytest.mark.parametrize(
@@ -81,7 +81,7 @@ def configuration(folder, text):
 
 def test_the_cluster_file_replaces_the_stored_choice_and_the_flag_wins(tmp_path):
     config = configuration(tmp_path, "upstream: {scheduler: bin/s, proxy: /p}\nnodes: [{}, {upstream: {kubelet: /k}}]")
-    spec = after(stored(apiserver="/a"), "proxy=", settings=settings.from_config(config, "demo", tmp_path))
+    spec = after(stored(apiserver="/a"), "proxy=", config=settings.from_config(config, "demo", tmp_path))
     assert selection.programs(spec) == {"scheduler": f"{tmp_path}/bin/s", "kubelet-node-2": "/k"}
 
 

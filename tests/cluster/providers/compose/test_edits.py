@@ -13,7 +13,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose.project import Project
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 QUIET = Progress(quiet=True)
 OLD = ["python", "-m", "minik8s.scheduler"]
@@ -39,7 +39,7 @@ def running(monkeypatch):
 def provider(tmp_path):
     home = Home("demo", tmp_path)
     home.create()
-    spec = Spec("demo", settings={"compose": {"COMPOSE_PROJECT_NAME": "demo"}})
+    spec = stored_spec("demo", settings={"compose": {"COMPOSE_PROJECT_NAME": "demo"}})
     spec.save(home)
     return ComposeProvider(home, spec)
 

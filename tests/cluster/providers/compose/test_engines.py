@@ -42,7 +42,7 @@ def snap(tmp_path, monkeypatch):
 def test_nodes_mount_the_socket_of_a_rootless_engine(security_options, tmp_path):
     def socket():
         spec = provision.desired_spec(UpOptions(), Home("demo", tmp_path), None)
-        return spec.settings["compose"].get("MK8S_DOCKER_SOCKET")
+        return spec.config.compose.get("MK8S_DOCKER_SOCKET")
 
     assert socket() is None  # such as Docker Desktop's, which is at the default path in its virtual machine
     security_options.append("name=rootless")

@@ -12,7 +12,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import files, provision
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 KIND = """
 nodes:
@@ -31,7 +31,7 @@ def configure(tmp_path, monkeypatch):
     """Return a function that gives a stored cluster a file, and returns its provider."""
     home = Home("demo", tmp_path)
     (home.path / "compose").mkdir(parents=True)
-    stored = Spec("demo", settings={"compose": {"COMPOSE_PROJECT_NAME": "demo"}})
+    stored = stored_spec("demo", settings={"compose": {"COMPOSE_PROJECT_NAME": "demo"}})
     files.write(home.path / "compose", stored)
     (tmp_path / "oidc.yaml").write_text("jwt: []")
     monkeypatch.setattr(launcher.flags, "check", lambda *_: None)  # it starts the components

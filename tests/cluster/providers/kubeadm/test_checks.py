@@ -11,6 +11,7 @@ from minik8s.cluster.providers.kubeadm import checks, staticpods
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from tests.cluster.specs import stored_spec
 
 pytestmark = pytest.mark.linux
 
@@ -18,7 +19,7 @@ QUIET = Progress(quiet=True)
 
 
 def spec_of(settings=(), **fields):
-    return Spec("demo", etcd=0, settings={"layout": "kubeadm", **dict(settings)}, **fields)
+    return stored_spec("demo", etcd=0, settings={"layout": "kubeadm", **dict(settings)}, **fields)
 
 
 def stored(folder, spec):

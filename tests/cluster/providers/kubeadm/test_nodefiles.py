@@ -13,15 +13,16 @@ from minik8s.cluster.operations.phases import reconfiguration
 from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.providers.kubeadm import addons, nodefiles, provision, staticpods
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
 from minik8s.kubelet import options as kubelet
 from minik8s.kubelet.manifests.manifest import pods_of
 from minik8s.net import resolvconf
+from tests.cluster.specs import stored_spec
 
 MANIFESTS = "/etc/kubernetes/manifests"
 FLAGS = {"apiserver": ["--event-ttl=5m"], "kubelet-node-2": ["--max-pods=7", "--node-mounts=/a=/b"]}
-SPEC = Spec(
+SPEC = stored_spec(
     "demo",
     nodes=2,
     etcd=0,
@@ -141,7 +142,7 @@ def test_node_gets_no_resolver_on_the_loopback(tmp_path, monkeypatch, machine, n
 
 @pytest.mark.parametrize("disabled", [[], ["dns"]])
 def test_dns_is_deployed_unless_its_addon_is_disabled(home, disabled):
-    spec = replace(SPEC, settings=SPEC.settings | {"disabled-addons": disabled})
+    spec = replace(SPEC, config=SPEC.config | ClusterConfig(disabled_addons=disabled))
     kinds = {obj["kind"] for obj in addons.KubeadmAddons(spec, home).objects()}
     assert ("Deployment" in kinds) == (not disabled)
 
@@ -151,7 +152,9 @@ def test_a_static_pod_gets_the_copy_of_a_flags_file_that_up_has_recorded(home, t
     monkeypatch.setitem(staticpods.COPIES, "apiserver", str(copies))
     monkeypatch.setattr(provision.filesystem, "inside", lambda namespace, work: work())
     file = tmp_path / "authentication.yaml"
-    spec = replace(SPEC, settings={"layout": "kubeadm", "flags": {"apiserver": [f"--authentication-config={file}"]}})
+    spec = replace(
+        SPEC, config=ClusterConfig(layout="kubeadm", flags={"apiserver": [f"--authentication-config={file}"]})
+    )
     file.write_text("checked")
     reconfiguration.record_versions(spec)
     provision._copy_flag_files(spec, "node-1")
