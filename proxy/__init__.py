@@ -1,9 +1,13 @@
 """The node's service proxy: routes Service addresses and ports to their endpoints. Upstream: ``pkg/proxy``
 (kube-proxy).
 
-Read :mod:`proxy.service` and :mod:`proxy.endpoint` (Service ports and their endpoints), :mod:`proxy.tracker` (change
-tracking) and :mod:`proxy.rules` (the iptables rules of one port): these do no I/O. :mod:`proxy.iptables.commands` runs the
-iptables commands and :mod:`proxy.syncer` decides when. :mod:`proxy.nftables` and :mod:`proxy.ipvs` are the other
-modes that :mod:`proxy.modes` can create. Without a packet filter, :mod:`proxy.userspace.proxier` relays connections itself.
-:mod:`proxy.policies` enforces NetworkPolicies.
+Read :mod:`.service` and :mod:`.endpoint` (Service ports and their endpoints), :mod:`.tracker` (change tracking) and
+:mod:`.rules` (the iptables rules of one port): these do no I/O.
+
+Each mode is a folder with a ``mode`` and a ``proxier``. :mod:`.iptables`, :mod:`.nftables` and :mod:`.ipvs` forward in
+the kernel: :mod:`.modes` chooses among them, and :mod:`.syncer` has the loop that they share. Without a packet filter,
+:mod:`.userspace` relays connections itself.
+
+:mod:`.policies` enforces NetworkPolicies, :mod:`.dns` serves the cluster's names, and :mod:`.published` brings ports to
+the machine.
 """

@@ -27,7 +27,7 @@ from minik8s.componentbase.tracing import tracehooks
 from minik8s.kubeclient import Client, Config, InformerFactory, failureevents
 from minik8s.kubeclient.events import EventRecorder
 from minik8s.kubeclient.informer import Informer, without_managed_fields
-from minik8s.proxy import metrics, modes, timeouts
+from minik8s.proxy import conntrack, metrics, modes
 from minik8s.proxy.dns.forwarder import Forwarder
 from minik8s.proxy.dns.server import DnsServer
 from minik8s.proxy.dns.zone import Zone
@@ -42,6 +42,7 @@ from minik8s.proxy.service import HEADLESS_LABEL, PROXY_NAME_LABEL
 from minik8s.proxy.syncer import BaseProxier
 from minik8s.proxy.tracker import ChangeTracker
 from minik8s.proxy.userspace import loopback
+from minik8s.proxy.userspace import mode as userspace
 from minik8s.proxy.userspace.proxier import UserspaceProxy
 from minik8s.util.linux import netns
 from minik8s.util.world import MACHINE, World, enter
@@ -173,35 +174,19 @@ def _node_port_addresses(flag: str, family: int) -> tuple[str, ...]:
     return tuple(str(network) for network in networks if network.version == family)
 
 
-def _userspace_addresses(options: Options) -> list[str]:
-    """Return the addresses on which the userspace mode opens NodePorts; empty for all addresses, or in another mode."""
-    if not options.mode.is_in_userspace:
-        return []
-    return [str(ipaddress.ip_interface(text).ip) for text in options.nodeport_addresses.split(",") if text]
-
-
 async def _make_proxier(options: Options, factory: InformerFactory, tracker: ChangeTracker, node: str) -> Proxier:
     """Create the proxier of the chosen mode. Raises OSError if that mode cannot work here."""
     if options.mode.is_in_kernel:
         error = await modes.why_unusable(options.proxy_mode, tracker.family)
         if error is not None:
             raise OSError(f"--proxy-mode={options.proxy_mode} is impossible here (try --proxy-mode=userspace): {error}")
-        timeouts.put(options.conntrack_tcp_timeout_established, options.conntrack_tcp_timeout_close_wait)
+        conntrack.set_tcp_timeouts(options.conntrack_tcp_timeout_established, options.conntrack_tcp_timeout_close_wait)
         settings = _settings(options, tracker.family)
-        syncer = modes.syncer(options.proxy_mode, tracker, settings, factory, options)
+        syncer = modes.proxier(options.proxy_mode, tracker, settings, factory, options)
         _follow_node(factory, node, syncer, settings)
         return syncer
-    addresses = _userspace_addresses(options)
-    has_own_network = bool(options.host_address) and not options.host_address.startswith("127.")
-    proxier = UserspaceProxy(
-        tracker, node_port_addresses=addresses or ("0.0.0.0",), loopback_endpoints=not has_own_network
-    )
+    proxier = userspace.proxier(tracker, options)
     _follow_node(factory, node, proxier, Settings(cluster_cidr=by_family(options.cluster_cidr).get(4, "")))
-    log.info(
-        "forwarding in userspace: NodePorts on %s; %s",
-        ", ".join(addresses) or "all addresses",
-        proxier.cluster_ips_explained,
-    )
     return proxier
 
 
@@ -345,7 +330,7 @@ async def _run(options: Options) -> None:
         "discovery.k8s.io/v1", "endpointslices", label_selector=selector
     )
     synced_events = [_track_changes(services, slices, family.tracker, family.proxier) for family in families]
-    check_address = next(iter(_userspace_addresses(options)), "")
+    check_address = next(iter(userspace.node_port_addresses(options)), "")
     checks = [
         ServiceHealthServer(family.tracker, lambda: _unhealthy(proxiers) is None, check_address) for family in families
     ]

@@ -1,14 +1,18 @@
-"""Deletes the conntrack entries of UDP flows to removed endpoints. Upstream: ``pkg/proxy/conntrack``.
+"""Finds the UDP flows to removed endpoints, and sets TCP's timeouts. Upstream: ``pkg/proxy/conntrack``.
 
 The kernel keeps a flow's NAT decision while packets keep coming, so a client that sends DNS queries from one port
 would reach a dead pod forever. TCP clients detect the failure themselves.
 """
 
+import logging
 from collections.abc import Iterable, Mapping
+from pathlib import Path
 
-from minik8s.util.linux.conntrack import Conntrack, Flow
+from minik8s.util.linux.conntrack import Flow
 
-__all__ = ["Conntrack", "Flow", "stale"]
+log = logging.getLogger(__name__)
+
+_SETTINGS = Path("/proc/sys/net/netfilter")
 
 
 def stale(
@@ -29,3 +33,19 @@ def stale(
         if endpoints is not None and (flow.answered_from, flow.answered_port) not in endpoints:
             stale_flows.append(flow)
     return stale_flows
+
+
+def set_tcp_timeouts(established: float, close_wait: float) -> None:
+    """Set this network namespace's conntrack TCP timeouts, in seconds; 0 keeps the kernel's value.
+
+    An expired connection is no longer translated. The kernel's default for CLOSE_WAIT is one minute, so a client that
+    half-closes after its request would lose any slower response.
+    """
+    for state, seconds in (("established", established), ("close_wait", close_wait)):
+        setting = _SETTINGS / f"nf_conntrack_tcp_timeout_{state}"
+        wanted = str(int(seconds))
+        try:
+            if seconds and setting.read_text().strip() != wanted:
+                setting.write_text(wanted)
+        except OSError as error:
+            log.warning("cannot set %s to %s: %s", setting.name, wanted, error.strerror)

@@ -1,4 +1,4 @@
-"""Keeps the node's kernel rules in sync with the tracker: the base proxier, and the iptables one.
+"""Keeps the node's kernel rules in sync with the tracker: the loop that the kernel's modes share.
 
 A partial sync writes only the chains of changed ports. A full sync runs at start, hourly, after a failure and after
 the tables were flushed. Upstream: ``syncProxyRules`` in ``pkg/proxy/iptables``.
@@ -11,20 +11,19 @@ import asyncio
 import logging
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from dataclasses import replace
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Generic, TypeVar
 
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.proxy import metrics
-from minik8s.proxy.conntrack import Conntrack, stale
+from minik8s.proxy.conntrack import stale
 from minik8s.proxy.endpoint import Endpoint
-from minik8s.proxy.iptables.commands import Iptables, with_jumps
 from minik8s.proxy.program import ProgramError
-from minik8s.proxy.rules import PortRules, Settings, port_rules, restore_input
+from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
 from minik8s.proxy.sync_runner import MAX_RETRY, run_bounded_frequency
 from minik8s.proxy.tracker import ChangeTracker, PortId
+from minik8s.util.linux.conntrack import Conntrack
 from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
@@ -252,43 +251,3 @@ class BaseProxier(ABC, Generic[Rules]):
                     table.forget(flow)
         except OSError as error:
             log.warning("stale UDP flows not removed: %s", error)
-
-
-class IptablesProxier(BaseProxier[PortRules]):
-    """The proxier of the iptables mode. Pass ``tables`` to manage another network namespace."""
-
-    def __init__(
-        self, tracker: ChangeTracker, settings: Settings, *, tables: Iptables | None = None, **options: Any
-    ) -> None:
-        super().__init__(tracker, settings, **options)
-        self._iptables = tables or Iptables(family=settings.family)
-        #: Awaited before the first NodePort is written. Returns whether its connections on 127.0.0.1 can be counted.
-        self.set_up_counter: Callable[[Iptables], Awaitable[bool]] | None = None
-        self._has_counter = False
-
-    def _port_rules(self, port: ServicePort, endpoints: Sequence[Endpoint]) -> PortRules:
-        is_counted = self._has_counter and port.node_port
-        settings = replace(self._settings, count_localhost=True) if is_counted else self._settings
-        return port_rules(port, endpoints, settings)
-
-    async def _write(self, services: set[str], *, full: bool) -> list[PortId]:
-        if self.set_up_counter and any(port.node_port for key in services for port in self._tracker.ports(key)):
-            self._has_counter = await self.set_up_counter(self._iptables)
-            self.set_up_counter = None
-        old_chains = {name for port_id in self._ids(services) for name in self._rules[port_id].nat_chains}
-        ids = self._regenerate(services)
-        written = self._rules if full else ids
-        new_chains = {name for i in written if i in self._rules for name in self._rules[i].nat_chains}
-        if full:
-            tables = await self._iptables.save()
-            stale_chains = sorted(tables.port_chains() - new_chains)
-            # A full sync also restores the jumps from the built-in chains, and the canaries.
-            text = with_jumps(restore_input(self._rules, self._settings, stale_chains=stale_chains), tables)
-        else:
-            text = restore_input(self._rules, self._settings, changed=ids, stale_chains=sorted(old_chains - new_chains))
-        await self._iptables.restore(text)
-        metrics.rules_last.set(text.count("\n-A "))
-        return ids
-
-    async def _alive(self) -> bool:
-        return await self._iptables.canary_alive()

@@ -1,9 +1,8 @@
 """The nftables proxy mode, in which a Service lookup is one map lookup. Upstream: ``pkg/proxy/nftables``.
 
-Imported only with ``--proxy-mode=nftables``. Read :mod:`.names`, :mod:`.part` (one Service port's chains and map
-elements) and :mod:`.table` (the steps of a change). Rules are in the notation of ``nft``, but no program is
-needed: :mod:`.kernel` sends them over netlink, and :mod:`.syncer` keeps the table in sync. Endpoint selection is
-shared by all modes, in :mod:`proxy.service` and :mod:`proxy.endpoint`.
+Read :mod:`.names`, :mod:`.part` (one Service port's chains and map elements) and :mod:`.table` (the steps of a
+change). Rules are in the notation of ``nft``, but no program is needed: :mod:`.kernel` sends them over netlink, and
+:mod:`.proxier` keeps the table in sync.
 
 The layout matches upstream's, so ``nft list table ip kube-proxy`` looks familiar. ``service-ips`` maps to a Service
 port's chain, which DNATs to a random endpoint; ``no-endpoint-services`` rejects traffic to Services without

@@ -1,8 +1,8 @@
 """Enforces NetworkPolicies for this node's pods.
 
 Read :mod:`.selection` first, which decides what each pod allows, without I/O. :mod:`.enforcer` feeds it, and gives its
-decisions to one of the :mod:`.backends`, iptables or nftables. Until the first policy exists, only :mod:`.activation`,
-the :mod:`.gate` at which new pods wait, and the table of back ends are imported.
+decisions to one of the :mod:`.backends`, iptables or nftables. Until the first policy exists, only :mod:`.activation`
+and the :mod:`.gate` at which new pods wait are at work.
 
 Every pod has a /32 address, so the node forwards all its traffic, even to neighbours, and one chain sees it: after
 Service DNAT and before SNAT. Traffic between a node and its own pods is not forwarded and so is not filtered, as

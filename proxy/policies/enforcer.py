@@ -11,8 +11,7 @@ from minik8s.apimachinery.addresses import address
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client
 from minik8s.kubeclient.informer import Informer
-from minik8s.proxy.iptables.commands import Iptables
-from minik8s.proxy.policies import backends, iptables
+from minik8s.proxy.policies import backends
 from minik8s.proxy.policies.dns import ClusterDns, starting_pod
 from minik8s.proxy.policies.gate import Gate
 from minik8s.proxy.policies.interface import Decisions
@@ -218,11 +217,6 @@ def _follow_stand_ins(enforcers: Sequence[Enforcer], client: Client, ingress_add
     classes.on_any(changed)
     ingresses.on_any(changed)
     return classes, ingresses
-
-
-async def remove(tables: Iptables) -> None:
-    """Remove the NetworkPolicy rules of the iptables back end."""
-    await iptables.remove(tables)
 
 
 def _strip_to_policy_fields(obj: Object) -> Object:

@@ -8,16 +8,17 @@ from functools import partial
 from typing import Any
 
 from minik8s.proxy import modes
-from minik8s.proxy.conntrack import Conntrack
 from minik8s.proxy.iptables.commands import Iptables
+from minik8s.proxy.iptables.proxier import IptablesProxier
 from minik8s.proxy.ipvs.program import Ipvsadm
 from minik8s.proxy.ipvs.proxier import IpvsProxier
 from minik8s.proxy.nftables.kernel import Kernel
-from minik8s.proxy.nftables.syncer import NftablesProxier
+from minik8s.proxy.nftables.proxier import NftablesProxier
 from minik8s.proxy.options import Options
 from minik8s.proxy.rules import Settings
-from minik8s.proxy.syncer import BaseProxier, IptablesProxier
+from minik8s.proxy.syncer import BaseProxier
 from minik8s.proxy.tracker import ChangeTracker
+from minik8s.util.linux.conntrack import Conntrack
 from minik8s.util.linux.nftcommands import Ruleset
 from tests.proxy.netns import NODE_IP, Network
 from tests.proxy.objects import endpoint_slice, service

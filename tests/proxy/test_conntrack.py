@@ -1,4 +1,5 @@
-from minik8s.proxy.conntrack import Flow, stale
+from minik8s.proxy.conntrack import stale
+from minik8s.util.linux.conntrack import Flow
 
 DNS, POD, OLD = ("10.96.0.10", 53), ("10.244.0.2", 5353), ("10.244.0.9", 5353)
 

@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from minik8s.proxy.conntrack import Conntrack
 from minik8s.proxy.iptables.commands import Iptables
+from minik8s.proxy.iptables.proxier import IptablesProxier
 from minik8s.proxy.rules import Settings
-from minik8s.proxy.syncer import IptablesProxier
 from minik8s.proxy.tracker import ChangeTracker
+from minik8s.util.linux.conntrack import Conntrack
 from tests.needs import IN_GUEST
 from tests.proxy.netns import POD_IPS, Network, ask_udp
 from tests.proxy.node import IPTABLES, IPVS, clean_up_all_modes, ipvs_proxier

@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from minik8s.proxy import syncer
+from minik8s.proxy.iptables.proxier import IptablesProxier
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.tracker import ChangeTracker
 
@@ -14,7 +15,7 @@ pytestmark = pytest.mark.linux
 @pytest.fixture
 def proxier(monkeypatch):
     monkeypatch.setattr(syncer, "metrics", Mock())
-    proxier = syncer.IptablesProxier(ChangeTracker("node-1"), Settings(), tables=Mock())
+    proxier = IptablesProxier(ChangeTracker("node-1"), Settings(), tables=Mock())
     proxier._write = AsyncMock(return_value=[])
     return proxier
 

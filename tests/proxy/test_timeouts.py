@@ -2,7 +2,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.proxy import timeouts
+from minik8s.proxy import conntrack
 from minik8s.proxy.options import read
 from tests.proxy.netns import Network
 
@@ -18,7 +18,7 @@ def test_conntrack_close_wait_timeout_is_one_hour() -> None:
             SETTINGS / f"nf_conntrack_tcp_timeout_{state}" for state in ("established", "close_wait")
         )
         before = established.read_text(), closed.read_text()
-        timeouts.put(0, 0)
+        conntrack.set_tcp_timeouts(0, 0)
         assert (established.read_text(), closed.read_text()) == before
-        timeouts.put(*wanted)
+        conntrack.set_tcp_timeouts(*wanted)
         assert (established.read_text(), closed.read_text()) == ("86400\n", "3600\n")

@@ -6,10 +6,10 @@ import sys
 import pytest
 
 from minik8s.proxy.iptables.commands import Iptables
+from minik8s.proxy.iptables.proxier import IptablesProxier
 from minik8s.proxy.policies import ruleset
 from minik8s.proxy.policies.selection import PodIsolation
 from minik8s.proxy.rules import Settings
-from minik8s.proxy.syncer import IptablesProxier
 from minik8s.proxy.tracker import ChangeTracker
 from minik8s.util.linux import transactions
 from tests.proxy.objects import endpoint_slice, service
@@ -71,7 +71,7 @@ async def test_a_policy_with_hundreds_of_peers_is_written(tables):
 NFTABLES_PROXY = """
 import asyncio, sys
 from minik8s.util.linux.nftcommands import Ruleset, Table
-from minik8s.proxy.nftables import frame, syncer
+from minik8s.proxy.nftables import frame, proxier as nftables
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.tracker import ChangeTracker
 from tests.proxy.objects import endpoint_slice, service
@@ -83,14 +83,14 @@ def report():
         print(len(served), *(sum("/" in name for name in read(table)) for read in (kernel.chain_names, kernel.set_names)))
 
 async def main():
-    syncer._STALE_CHAIN_SECONDS = 0.0
+    nftables._STALE_CHAIN_SECONDS = 0.0
     tracker = ChangeTracker("node")
     services = [service(f"s{n}", f"10.96.{n // 256}.{n % 256}", sessionAffinity="ClientIP") for n in range(1000)]
     for each in services:
         tracker.service_changed(each)
         tracker.slice_changed(endpoint_slice(each["metadata"]["name"], {"": 8080}, ["10.244.0.2"]))
     for _ in range(2):  # the second takes over
-        proxier = syncer.NftablesProxier(tracker, Settings(cluster_cidr="10.244.0.0/16"))
+        proxier = nftables.NftablesProxier(tracker, Settings(cluster_cidr="10.244.0.0/16"))
         await proxier.sync()
         report()
     for deleted in (services[2:], services[1:2]):  # the second sync deletes the chains that the first has emptied

@@ -10,7 +10,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from minik8s.proxy.nftables.kernel import NftablesError
-from minik8s.proxy.nftables.syncer import NftablesProxier
+from minik8s.proxy.nftables.proxier import NftablesProxier
 from minik8s.proxy.rules import Settings
 from minik8s.util.linux import nftcommands
 from minik8s.util.linux.nftcommands import Ruleset
@@ -173,7 +173,7 @@ async def test_stale_chains_of_an_earlier_proxy_are_flushed_then_deleted(
     await node.serve(A)
     assert "drop" not in node.run("nft", "list", "chain", "ip", "kube-proxy", old)
     assert "affinity-old" not in node.run("nft", "list", "table", "ip", "kube-proxy")
-    monkeypatch.setattr("minik8s.proxy.nftables.syncer._STALE_CHAIN_SECONDS", 0.0)
+    monkeypatch.setattr("minik8s.proxy.nftables.proxier._STALE_CHAIN_SECONDS", 0.0)
     await node.endpoints(B)
     assert old not in node.run("nft", "list", "table", "ip", "kube-proxy")
 

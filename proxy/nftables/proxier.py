@@ -6,8 +6,10 @@ from functools import partial
 from itertools import chain
 from typing import Any
 
+from prometheus_client import Counter
+
 from minik8s.proxy.endpoint import Endpoint
-from minik8s.proxy.nftables import metrics, names
+from minik8s.proxy.nftables import names
 from minik8s.proxy.nftables.frame import frame
 from minik8s.proxy.nftables.kernel import Kernel, NftablesError
 from minik8s.proxy.nftables.part import Part, part
@@ -26,6 +28,11 @@ _STALE_CHAIN_SECONDS = 1.0
 #: Recreating the table ends session affinity, and a split sync serves no Service until it has refilled the table.
 #: So the first retry keeps it, and it is recreated only once until a sync succeeds.
 _FAILURES_BEFORE_RECREATION = 2
+
+_sync_failures = Counter("kubeproxy_sync_proxy_rules_nftables_sync_failures", "Cumulative proxy nftables sync failures")
+_cleanup_failures = Counter(
+    "kubeproxy_sync_proxy_rules_nftables_cleanup_failures", "Cumulative proxy nftables cleanup failures"
+)
 
 
 class NftablesProxier(BaseProxier[Part]):
@@ -66,7 +73,7 @@ class NftablesProxier(BaseProxier[Part]):
                 await self._kernel.write(steps(self._table, before, wanted))
         except NftablesError as error:
             self._is_recreated |= anew and error.is_partly_applied
-            metrics.sync_failures.inc()
+            _sync_failures.inc()
             raise
         self._is_recreated |= anew
         self._written = wanted
@@ -99,7 +106,7 @@ class NftablesProxier(BaseProxier[Part]):
             await self._kernel.write([self._table.delete_chain(name)] for name in old)
         except NftablesError as error:
             log.warning("cannot delete %d empty chains: %s", len(old), error)
-            metrics.cleanup_failures.inc()
+            _cleanup_failures.inc()
 
     async def _alive(self) -> bool:
         try:
