@@ -13,6 +13,7 @@ from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import Connecting, Logging, outgoing_address
 from minik8s.kubeclient import Client, Config, ConfigError, Informer, InformerFactory, failureevents
 from minik8s.kubeclient.informer import without_managed_fields
+from minik8s.proxy.dns import namespaces as dns_namespaces
 from minik8s.proxy.dns.forwarder import Forwarder
 from minik8s.proxy.dns.server import DnsServer
 from minik8s.proxy.dns.zone import Zone
@@ -35,11 +36,14 @@ async def run(options: Options) -> None:
         factory = InformerFactory(client, transform=without_managed_fields)
         services: Informer[v1.Service] = factory.informer("v1", "services")
         slices: Informer[v1.EndpointSlice] = factory.informer("discovery.k8s.io/v1", "endpointslices")
-        zone = Zone(options.cluster_domain, options.cluster_dns, services, slices, host=options.host_address)
+        namespaces = dns_namespaces.informer(client)
+        zone = Zone(
+            options.cluster_domain, options.cluster_dns, services, slices, namespaces, host=options.host_address
+        )
         forwarder = Forwarder(Path(options.resolv_conf), options.cluster_dns)
         # Nodes query it too, from their own addresses. The cluster's network admits nobody else.
         server = DnsServer(outgoing_address(), "0.0.0.0/0", zone, forwarder)
-        for informer in (services, slices):
+        for informer in (services, slices, namespaces):
             informer.on_any(lambda _: server.changed())
         health = HealthServer("0.0.0.0", _METRICS_PORT)
         health.add_check("sync", lambda: None if server.ready else "not synced yet", ready_only=True)
@@ -53,7 +57,7 @@ async def run(options: Options) -> None:
             await server.start()
             await health.start()
             await client.wait_ready()  # informers back off for seconds
-            await process.first_failure(factory.run(), serve(), failures.run())
+            await process.first_failure(factory.run(), namespaces.run(), serve(), failures.run())
         finally:
             with liveness.stopping():
                 await asyncio.gather(health.stop(), server.stop())

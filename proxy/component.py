@@ -28,6 +28,7 @@ from minik8s.kubeclient import Client, Config, InformerFactory, failureevents
 from minik8s.kubeclient.events import EventRecorder
 from minik8s.kubeclient.informer import Informer, without_managed_fields
 from minik8s.proxy import conntrack, metrics, modes
+from minik8s.proxy.dns import namespaces as dns_namespaces
 from minik8s.proxy.dns.forwarder import Forwarder
 from minik8s.proxy.dns.server import DnsServer
 from minik8s.proxy.dns.zone import Zone
@@ -201,18 +202,20 @@ async def _host_address(host: str) -> str:
 
 
 async def _start_dns(
-    options: Options, services: Informer[v1.Service], slices: Informer[v1.EndpointSlice]
-) -> "DnsServer | None":
+    options: Options,
+    services: Informer[v1.Service],
+    slices: Informer[v1.EndpointSlice],
+    namespaces: Informer[v1.Namespace],
+) -> DnsServer | None:
     """Start the node's DNS server, if ``--cluster-dns`` is set."""
     if not options.cluster_dns:
         return None
-    zone = Zone(
-        options.cluster_domain, options.cluster_dns, services, slices, host=await _host_address(options.host_address)
-    )
+    host = await _host_address(options.host_address)
+    zone = Zone(options.cluster_domain, options.cluster_dns, services, slices, namespaces, host=host)
     machine = netns.machine_network()
     forwarder = Forwarder(Path(options.resolv_conf), options.cluster_dns, Network(machine) if machine else None)
     server = DnsServer(options.cluster_dns, by_family(options.cluster_cidr).get(4, ""), zone, forwarder)
-    for informer in (services, slices):
+    for informer in (services, slices, namespaces):
         informer.on_any(lambda _: server.changed())
     # The address outlives the proxy, like the rules, so that queries during a restart fail fast instead of timing out.
     await loopback.claim(options.cluster_dns)
@@ -277,7 +280,7 @@ def _render_health(healthy: bool) -> tuple[int, str]:
     return 200 if healthy else 503, orjson.dumps({**report, "currentTime": now, "healthy": healthy}).decode()
 
 
-def _health_servers(options: Options, proxiers: list[Proxier], dns: "DnsServer | None") -> list[HealthServer]:
+def _health_servers(options: Options, proxiers: list[Proxier], dns: DnsServer | None) -> list[HealthServer]:
     """Create the health and the metrics server, which have the same checks."""
     healthz = HealthServer(*split_address(options.healthz_bind_address, _HEALTHZ_PORT), metrics=False)
     healthz.render_health = _render_health
@@ -336,7 +339,8 @@ async def _run(options: Options) -> None:
     ]
     for check in checks:
         services.on_any(check.trigger)
-    dns = await _start_dns(options, services, slices)
+    namespaces = dns_namespaces.informer(client)
+    dns = await _start_dns(options, services, slices, namespaces)
     events = EventRecorder(client, "kube-proxy", node)
     _record_events(events, options, node, proxiers, services)
 
@@ -345,7 +349,7 @@ async def _run(options: Options) -> None:
     async def run_informers() -> None:
         # Informers back off for seconds; a starting API server is ready sooner.
         await client.wait_ready()
-        await factory.run()
+        await first_failure(factory.run(), *([namespaces.run()] if dns else []))
 
     async def start_when_synced() -> None:
         await factory.wait_synced()

@@ -49,7 +49,7 @@ class DnsServer(asyncio.DatagramProtocol):
     """The cluster DNS server on ``address``. It answers only queries from that address and from the CIDR ``clients``,
     the pod network.
 
-    Call ``changed`` whenever a Service or EndpointSlice changes, to clear the caches. Set ``ready`` once the
+    Call ``changed`` whenever one of the zone's objects changes, to clear the caches. Set ``ready`` once the
     informers have synced; until then a cluster name without records gets SERVFAIL instead of NXDOMAIN.
     """
 
@@ -204,24 +204,35 @@ class DnsServer(asyncio.DatagramProtocol):
         return answer
 
     async def _forward(self, query: Query, limit: int, *, stream: bool) -> bytes:
-        """Resolve a query upstream: either the query itself, or the external target of a CNAME in the zone."""
+        """Resolve a query upstream: either the query itself, or the external targets of the zone's CNAMEs."""
         lookup = self._find(query)
-        try:
-            if lookup is None:
+        if lookup is None:
+            try:
                 return await self._forwarder.ask(query.data, stream=stream)
-            upstream_query = message.build_query(lookup.elsewhere, query.question.qtype)
-            answer = await self._forwarder.ask(upstream_query, stream=False)
-            if message.is_truncated(answer):
-                answer = await self._forwarder.ask(upstream_query, stream=True)
-            # As with CoreDNS, the alias is no error even if its target does not exist.
-            records = message.parse_answers(answer)
-        except DNSError as failure:
-            return message.error(query.data, failure.code)
-        return message.render(query, lookup, self._zone.authority(), limit, more=records)
+            except DNSError as failure:
+                return message.error(query.data, failure.code)
+        records = []
+        for target in lookup.elsewhere:
+            try:
+                records += await self._resolve(target, query.question.qtype)
+            except DNSError as failure:
+                if not records and all(record.kind == "CNAME" for record in lookup.records):
+                    return message.error(query.data, failure.code)
+                break  # the addresses so far will do, and the resolver may be slow to fail
+        ordered = LookupResult(_shuffled(lookup.records, message.most_records(limit) + 1))
+        return message.render(query, ordered, self._zone.authority(), limit, more=records)
+
+    async def _resolve(self, name: str, qtype: int) -> list[Any]:
+        """Return the records of an alias's target. As with CoreDNS, it is no error if that does not exist."""
+        upstream_query = message.build_query(name, qtype)
+        answer = await self._forwarder.ask(upstream_query, stream=False)
+        if message.is_truncated(answer):
+            answer = await self._forwarder.ask(upstream_query, stream=True)
+        return message.parse_answers(answer)
 
 
 def _shuffled(records: list[Record], most: int) -> list[Record]:
     """Return the CNAMEs in order, then at most ``most`` other records in random order, to spread load."""
     aliases = [record for record in records if record.kind == "CNAME"]
-    rest = records[len(aliases) :]
+    rest = [record for record in records if record.kind != "CNAME"]
     return aliases + current_world().random.sample(rest, min(len(rest), most))

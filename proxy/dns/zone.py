@@ -1,4 +1,4 @@
-"""Computes the cluster domain's DNS records from Services and EndpointSlices, on demand and without I/O.
+"""Computes the cluster domain's DNS records from the API's objects, on demand and without I/O.
 
 Follows "Kubernetes DNS-Based Service Discovery" (github.com/kubernetes/dns, docs/specification.md), and CoreDNS
 where that leaves things open. Names are lower case, without the trailing dot.
@@ -17,7 +17,8 @@ from minik8s.proxy.tracker import service_key
 SCHEMA_VERSION = "1.1.0"
 TTL = 30
 SCHEMA_TTL = 28800
-_MAX_ALIASES = 11
+_MAX_ALIASES = 11  # in one chain
+_MAX_FOLLOWED = 64  # for one query, since each name may have many aliases
 _ADDRESS_TYPES = {"IPv4": "A", "IPv6": "AAAA", "FQDN": "CNAME"}
 
 
@@ -35,18 +36,20 @@ class LookupResult:
     """The records found for one name and type in the cluster's DNS zone.
 
     ``exists`` is False if the name does not exist at all (NXDOMAIN), as opposed to having no records of this type.
-    If the name is a CNAME that leads out of the zone, ``elsewhere`` is the external name that remains to be
-    resolved.
+    ``elsewhere`` has the names outside the zone to which its CNAMEs lead. They remain to be resolved.
     """
 
     records: list[Record] = field(default_factory=list)
     additional: list[Record] = field(default_factory=list)
     exists: bool = True
-    elsewhere: str = ""
+    elsewhere: list[str] = field(default_factory=list)
 
 
 class Objects(Protocol[ObjectT]):
     """The subset of an informer's interface that the zone uses."""
+
+    @property
+    def has_synced(self) -> bool: ...
 
     def get(self, key: str) -> ObjectT | None: ...
 
@@ -82,7 +85,6 @@ class _Endpoint(NamedTuple):
 
 _BY_ADDRESS = "address"
 _BY_HOSTNAME = "hostname"
-_BY_NAMESPACE = "namespace"
 _BY_SERVICE = "service"
 
 
@@ -90,10 +92,6 @@ def _service_addresses(service: v1.Service) -> Sequence[str]:
     spec = service["spec"]
     addresses = spec.get("clusterIPs") or [spec.get("clusterIP") or ""]
     return [a for a in addresses if a not in ("", "None")]
-
-
-def _namespace(obj: ReadOnlyObject) -> Sequence[str]:
-    return [obj["metadata"]["namespace"]]
 
 
 def _service_keys(endpoint_slice: v1.EndpointSlice) -> Sequence[str]:
@@ -125,7 +123,8 @@ def _ready_endpoints(endpoint_slice: v1.EndpointSlice) -> Iterator[tuple[str, st
 class Zone:
     """The cluster domain's DNS zone.
 
-    ``address`` is the IP of this DNS server, and ``host`` that of the developer's machine, if known.
+    ``address`` is the IP of this DNS server, and ``host`` that of the developer's machine, if known. Until
+    ``namespaces`` has synced, a pod's name resolves in any namespace.
     """
 
     def __init__(
@@ -134,6 +133,7 @@ class Zone:
         address: str,
         services: Objects[v1.Service],
         slices: Objects[v1.EndpointSlice],
+        namespaces: Objects[v1.Namespace],
         *,
         host: str = "",
     ) -> None:
@@ -142,27 +142,45 @@ class Zone:
         self._address = address
         self._services = services
         self._slices = slices
+        self._namespaces = namespaces
         services.add_index(_BY_ADDRESS, _service_addresses)
-        services.add_index(_BY_NAMESPACE, _namespace)
         slices.add_index(_BY_SERVICE, _service_keys)
         slices.add_index(_BY_HOSTNAME, _hostname_keys)
         slices.add_index(_BY_ADDRESS, _endpoint_addresses)
 
     def find(self, name: str, kind: str) -> LookupResult | None:
         """Look up the records of a name and type; return None if the name is outside the zone."""
-        aliases: list[Record] = []
         answer = self._find(name, kind)
-        while answer and answer.records and answer.records[0].kind == "CNAME" and kind != "CNAME":
-            alias = answer.records[0]
-            if kind not in ("A", "AAAA") or len(aliases) == _MAX_ALIASES:  # as CoreDNS, also for a loop
-                return LookupResult()
-            aliases.append(alias)
-            answer = self._find(alias.value, kind)
-        if not aliases:
+        if answer is None or kind == "CNAME" or all(record.kind != "CNAME" for record in answer.records):
             return answer
-        if answer is None:
-            return LookupResult(aliases, elsewhere=aliases[-1].value)
-        return LookupResult(aliases + answer.records if answer.records else [])
+        if kind not in ("A", "AAAA"):  # as CoreDNS
+            return LookupResult()
+        followed: list[tuple[str, bool]] = []
+        records = self._follow(answer.records, kind, followed, (name,))
+        outside = list(dict.fromkeys(target for target, is_outside in followed if is_outside))
+        return LookupResult(list(dict.fromkeys(records)), elsewhere=outside)
+
+    def _follow(
+        self, records: list[Record], kind: str, followed: list[tuple[str, bool]], chain: tuple[str, ...]
+    ) -> list[Record]:
+        """Return the records, each alias followed by its target's. One that loops, or leads to nothing, is left out.
+
+        ``chain`` has the names that led here. ``followed`` gets each target, and whether it is outside the zone.
+        """
+        found = []
+        for record in records:
+            if record.kind != "CNAME":
+                found.append(record)
+                continue
+            is_loop = record.value in chain or record.value.endswith(f".{record.name}")
+            if is_loop or len(chain) > _MAX_ALIASES or len(followed) == _MAX_FOLLOWED:
+                continue
+            target = self._find(record.value, kind)
+            followed.append((record.value, target is None))
+            behind = self._follow(target.records, kind, followed, (*chain, record.value)) if target else []
+            if target is None or behind:
+                found += [record, *behind]
+        return found
 
     def _find(self, name: str, kind: str) -> LookupResult | None:
         """Like :meth:`find`, but return an alias for any type, without following it."""
@@ -179,15 +197,16 @@ class Zone:
                 records = [Record(name, "TXT", SCHEMA_VERSION, SCHEMA_TTL)]
             case ["ns", "dns"]:
                 records = [Record(name, "A", self._address)]
-            case ["dns"] | ["svc"] | ["pod"] | [_, "pod"]:
+            case ["dns"] | ["svc"] | ["pod"]:
                 records = []
-            case [namespace, "svc"]:
-                return LookupResult(exists=bool(self._services.by_index(_BY_NAMESPACE, namespace)))
+            case [namespace, "svc" | "pod"]:
+                return LookupResult(exists=self._namespaces.get(namespace) is not None)
             case [*prefix, service, namespace, "svc"]:
                 return self._service(name, kind, prefix, f"{namespace}/{service}")
-            case [address, _, "pod"]:
+            case [address, namespace, "pod"]:
                 records = _pod(name, address)
-                if not records:
+                is_missing = self._namespaces.has_synced and self._namespaces.get(namespace) is None
+                if not records or is_missing:
                     return LookupResult(exists=False)
             case _:
                 return LookupResult(exists=False)
@@ -284,12 +303,14 @@ def _of_endpoints(
     endpoints = [e for e in endpoints if any(port.matches(named_port) for port in e.ports)]
     if not endpoints:
         return LookupResult(exists=False)
-    if all(endpoint.kind == "CNAME" for endpoint in endpoints):  # a name can have one alias, and nothing beside it
-        return LookupResult([Record(name, "CNAME", min(e.address for e in endpoints).rstrip("."))])
-    endpoints = [endpoint for endpoint in endpoints if endpoint.kind != "CNAME"]
     if kind != "SRV":
-        addresses = dict.fromkeys(endpoint.address for endpoint in endpoints if endpoint.kind == kind)
-        return LookupResult([Record(name, kind, address) for address in addresses])
+        # As in CoreDNS, a name may have several aliases, and addresses beside them. Asked for one, it gives the first.
+        chosen = endpoints[:1] if kind == "CNAME" else endpoints
+        records = (Record(name, e.kind, e.address.rstrip(".")) for e in chosen if e.kind in (kind, "CNAME"))
+        return LookupResult(list(dict.fromkeys(records)))
+    endpoints = [endpoint for endpoint in endpoints if endpoint.kind != "CNAME"]
+    if not endpoints:
+        return LookupResult()
     targets = [
         (Record(f"{endpoint.hostname}.{base}", endpoint.kind, endpoint.address), port)
         for endpoint in endpoints

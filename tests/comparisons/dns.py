@@ -68,8 +68,8 @@ def generate(random: Random) -> Script:
         "headless": {"clusterIP": "None"},
         "ExternalName": {"type": "ExternalName", "externalName": random.choice(_TARGETS)},
     }.get(kind, {})
-    if random.random() < 0.1:  # with several names or ports, CoreDNS gives one name several aliases
-        endpoints = [{"addresses": some(random, _ADDRESSES["FQDN"], 1, 1)}]
+    if random.random() < 0.1:  # one slice and one port: CoreDNS takes slices in any order, and repeats an alias
+        endpoints = [{"addresses": [name]} for name in some(random, _ADDRESSES["FQDN"], 1, 2)]
         return [{"service": spec}, {"slice": {"addressType": "FQDN", "endpoints": endpoints, "ports": _PORTS[:1]}}]
     return [{"service": spec}, *({"slice": _slice(random)} for _ in range(random.randint(0, 3)))]
 
@@ -113,6 +113,7 @@ def _questions(namespace: str, spec: dict) -> Iterator[tuple[str, str]]:
     cluster_ips = [ip for ip in spec.get("clusterIPs", ()) if ip != "None"]
     names = [f"{prefix}web.{namespace}.svc" for prefix in prefixes]
     names += [f"{label}.{namespace}.pod" for label in ("10-244-0-2", "fd00--2", "10-244-0-256")]
+    names += ["10-244-0-2.none.pod", "none.pod", "none.svc"]
     yield from ((f"{name}.cluster.local", kind) for name in names for kind in _TYPES)
     for address in (*_ADDRESSES["IPv4"], *_ADDRESSES["IPv6"], *cluster_ips):
         yield ip_address(address).reverse_pointer, "PTR"
@@ -143,7 +144,11 @@ class DnsComparison(Comparison):
 
             (folder / "resolv.conf").write_text(f"nameserver {_RESOLVER}\n")
             factory = InformerFactory(self._client)
-            informers = (factory.informer("v1", "services"), factory.informer("discovery.k8s.io/v1", "endpointslices"))
+            informers = (
+                factory.informer("v1", "services"),
+                factory.informer("discovery.k8s.io/v1", "endpointslices"),
+                factory.informer("v1", "namespaces"),
+            )
             zone = Zone("cluster.local", _OURS, *informers)
             ours = DnsServer(_OURS, "127.0.0.0/8", zone, Forwarder(folder / "resolv.conf", _OURS))
             for informer in informers:

@@ -45,6 +45,8 @@ OBJECTS = [
     headless("portless"),
     headless("several"),
     headless("named"),
+    headless("aliases"),
+    headless("mixed"),
     service("dangling", type="ExternalName", externalName="none.default.svc.cluster.local"),
     service("shopping", type="ExternalName", externalName="hello.shop.svc.cluster.local"),
     service("twice", type="ExternalName", externalName="shopping.default.svc.cluster.local."),
@@ -52,6 +54,7 @@ OBJECTS = [
     service("by-address", type="ExternalName", externalName="192.0.2.1"),
     service("round", type="ExternalName", externalName="round.default.svc.cluster.local"),
 ]
+ALIASES = ["a.example.com", "none.shop.svc.cluster.local", "hello.shop.svc.cluster.local", "b.example.com"]
 SLICES = [
     endpoint_slice(
         "web",
@@ -64,15 +67,25 @@ SLICES = [
     endpoint_slice("several", [{"addresses": ["10.244.2.1", "10.244.2.2"]}], [{"name": "any", "protocol": "TCP"}]),
     endpoint_slice("several", [endpoint("fd00::")], [], "IPv6"),
     endpoint_slice("named", [endpoint("db.example.com")], [], "FQDN"),
+    endpoint_slice("aliases", [endpoint(name) for name in ALIASES], [port("a", 1), port("b", 2)], "FQDN"),
+    endpoint_slice("mixed", [endpoint("10.244.3.1")], [port("http", 80)]),
+    endpoint_slice("mixed", [endpoint("db.example.com")], [port("http", 80)], "FQDN"),
 ]
+NAMESPACES = [{"metadata": {"name": name, "uid": name, "resourceVersion": "1"}} for name in ("default", "shop", "bare")]
 
 
 def informer(plural: str, objects: list[Object]) -> Informer:
     made = Informer(Client(Config("http://127.0.0.1:1")).resource("v1", plural))
     for obj in objects:
         made._apply("ADDED", obj)
+    made._synced.set()
     return made
 
 
 def zone(host: str = "") -> Zone:
-    return Zone("cluster.local", ADDRESS, informer("services", OBJECTS), informer("endpointslices", SLICES), host=host)
+    return zone_of(OBJECTS, SLICES, host)
+
+
+def zone_of(services: list[Object], slices: list[Object], host: str = "") -> Zone:
+    informers = informer("services", services), informer("endpointslices", slices), informer("namespaces", NAMESPACES)
+    return Zone("cluster.local", ADDRESS, *informers, host=host)

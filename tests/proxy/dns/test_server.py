@@ -15,7 +15,7 @@ from minik8s.proxy.dns import forwarder, message, server
 from minik8s.proxy.dns.forwarder import Forwarder
 from minik8s.proxy.dns.server import DnsServer
 from tests.ports import free_port
-from tests.proxy.dns.cluster import endpoint, endpoint_slice, headless, informer, port, zone
+from tests.proxy.dns.cluster import endpoint, endpoint_slice, headless, informer, port, zone, zone_of
 from tests.proxy.dns.resolver import Resolver, addresses
 from tests.waiting import stretched
 
@@ -99,9 +99,8 @@ async def test_service_change_is_visible_in_dns_immediately(served: Served) -> N
     name = "late.default.svc.cluster.local"
     assert (await served.ask(name)).header.rcode == message.NXDOMAIN
     ports = [port("http", 80)]
-    services = informer("services", [headless("late", ports=ports)])
-    slices = informer("endpointslices", [endpoint_slice("late", [endpoint("10.244.0.7")], ports)])
-    served.server._zone = type(served.server._zone)("cluster.local", OURS, services, slices)
+    slices = [endpoint_slice("late", [endpoint("10.244.0.7")], ports)]
+    served.server._zone = zone_of([headless("late", ports=ports)], slices)
     served.server.changed()
     assert values(await served.ask(name)) == ["10.244.0.7"]
 
@@ -127,6 +126,12 @@ def test_cached_response_ttl_decreases(monkeypatch: pytest.MonkeyPatch, tmp_path
     assert [record.ttl for record in dnslib.DNSRecord.parse(remembered).rr] == [8, 8]
     now[0] += 8
     assert asks._cached(key) is None
+
+
+async def test_every_alias_of_a_headless_service_is_resolved_beside_its_addresses(served: Served) -> None:
+    assert values(await served.ask("mixed.default.svc.cluster.local")) == ["db.example.com.", "10.244.3.1", "192.0.2.1"]
+    await served.ask("aliases.default.svc.cluster.local")
+    assert served.outside.asked == ["db.example.com.", "a.example.com.", "b.example.com."]
 
 
 async def test_external_name_cname_is_resolved_upstream(served: Served) -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.proxy.dns.zone import Zone
-from tests.proxy.dns.cluster import ADDRESS, endpoint, endpoint_slice, headless, informer, zone
+from tests.proxy.dns.cluster import endpoint, endpoint_slice, headless, zone, zone_of
 
 NXDOMAIN, NODATA = "NXDOMAIN", ""
 
@@ -73,7 +73,16 @@ def said(found: Zone, name: str, kind: str) -> str:
         ("_any._tcp.several.default.svc", "SRV", NODATA),
         ("named.default.svc", "A", "db.example.com, ..."),
         ("named.default.svc", "CNAME", "db.example.com"),
+        ("named.default.svc", "SRV", NODATA),
+        ("aliases.default.svc", "A", "a.example.com, hello.shop.svc.cluster.local, 10.96.1.2, b.example.com, ..."),
+        ("aliases.default.svc", "CNAME", "a.example.com"),
+        ("mixed.default.svc", "AAAA", "db.example.com, ..."),
+        ("mixed.default.svc", "SRV", "0 100 80 10-244-3-1.mixed.default.svc.cluster.local"),
         # pods
+        ("10-244-0-2.none.pod", "A", NXDOMAIN),
+        ("10-244-0-2.bare.pod", "A", "10.244.0.2"),
+        ("none.pod", "A", NXDOMAIN),
+        ("bare.svc", "A", NODATA),
         ("10-244-0-2.default.pod", "A", "10.244.0.2"),
         ("10-244-0-2.default.pod", "AAAA", NODATA),
         ("fd00--2.default.pod", "AAAA", "fd00::2"),
@@ -139,7 +148,20 @@ def test_a_member_of_a_headless_service_is_found_without_reading_the_other_slice
     slices = [endpoint_slice("db", [endpoint(f"10.244.0.{number}", f"db-{number}")], []) for number in range(3)]
     for number, each in enumerate(slices):
         each["metadata"]["name"] = f"db-{number}"
-    large = Zone("cluster.local", ADDRESS, informer("services", [headless("db")]), informer("endpointslices", slices))
+    large = zone_of([headless("db")], slices)
     slices[0].clear()  # reading these would now raise
     slices[2].clear()
     assert said(large, "db-1.db.default.svc.cluster.local", "A") == "10.244.0.1"
+
+
+def test_pod_names_resolve_while_the_namespaces_cannot_be_read():
+    unsynced = zone()
+    unsynced._namespaces._synced.clear()
+    assert said(unsynced, "10-244-0-2.none.pod.cluster.local", "A") == "10.244.0.2"
+
+
+def test_aliases_that_all_name_each_other_cost_a_bounded_number_of_lookups():
+    names = [f"s{number}" for number in range(30)]
+    targets = [endpoint(f"{name}.default.svc.cluster.local") for name in names]
+    tangled = zone_of([headless(name) for name in names], [endpoint_slice(name, targets, [], "FQDN") for name in names])
+    assert said(tangled, "s0.default.svc.cluster.local", "A") == NODATA
