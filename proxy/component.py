@@ -39,7 +39,7 @@ from minik8s.proxy.options import Options
 from minik8s.proxy.policies import activation as policies
 from minik8s.proxy.published.network import Network
 from minik8s.proxy.rules import Settings, names_loopback
-from minik8s.proxy.service import HEADLESS_LABEL, PROXY_NAME_LABEL
+from minik8s.proxy.service import HEADLESS_LABEL, PROXY_NAME_LABEL, ServicePort
 from minik8s.proxy.syncer import BaseProxier
 from minik8s.proxy.tracker import ChangeTracker
 from minik8s.proxy.userspace import loopback
@@ -302,16 +302,28 @@ def _health_servers(options: Options, proxiers: list[Proxier], dns: DnsServer | 
 def _record_events(
     events: EventRecorder, options: Options, node: str, proxiers: list[Proxier], services: Informer[v1.Service]
 ) -> None:
-    """Record the mode's deprecation, and from now on each Service whose rules cannot be written."""
+    """Record the mode's deprecation, and from now on each Service that cannot be forwarded."""
 
-    def held_back(key: str, reason: str) -> None:
+    def warn(key: str, reason: str, message: str) -> None:
         if service := services.get(key):
-            message = f"{node} keeps the Service's previous rules, if any, because the new ones were refused: {reason}"
-            events.event({**service, "apiVersion": "v1", "kind": "Service"}, "Warning", "FailedToSyncRules", message)
+            events.event({**service, "apiVersion": "v1", "kind": "Service"}, "Warning", reason, message)
+
+    def held_back(key: str, cause: str) -> None:
+        message = f"{node} keeps the Service's previous rules, if any, because the new ones were refused: {cause}"
+        warn(key, "FailedToSyncRules", message)
+
+    def sctp_port(key: str, port: ServicePort) -> None:
+        message = (
+            f"{node} does not forward port {port.port}/SCTP, because its proxy runs in userspace: "
+            "use the proxy mode iptables or nftables (mk8s doctor says what they lack here), or TCP or UDP"
+        )
+        warn(key, "UnsupportedProtocol", message)
 
     for proxier in proxiers:
         if isinstance(proxier, BaseProxier):
             proxier.on_held_back = held_back
+        elif isinstance(proxier, UserspaceProxy):
+            proxier.on_sctp_port = sctp_port
     if notice := options.mode.deprecation:
         log.warning("%s", notice)
         subject = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": node, "uid": node}}

@@ -7,7 +7,7 @@ which only the network namespace's owner can do. Otherwise Services are reachabl
 import asyncio
 import logging
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from ipaddress import ip_address, ip_network
@@ -118,6 +118,8 @@ class UserspaceProxy:
         self._settings = Settings()
         self._needs_full_sync = True
         self._failed: dict[PortId, set[Listener]] = {}
+        #: Called with the key of a Service, and a port of it that is left out because its protocol is SCTP.
+        self.on_sctp_port: Callable[[str, ServicePort], None] | None = None
         self.synced = False
 
     @property
@@ -166,6 +168,8 @@ class UserspaceProxy:
             for port_id, port in ports.items():
                 if port.protocol == "sctp":
                     log.warning("%s: SCTP is not forwarded in userspace", port.name)
+                    if self.on_sctp_port:
+                        self.on_sctp_port(key, port)
                     continue
                 with tracehooks.span("Forward", port.name, __name__, "client"):
                     await self._update(key, port_id, port)

@@ -5,9 +5,11 @@ import contextlib
 import socket
 import subprocess
 from collections.abc import AsyncIterator
+from unittest.mock import Mock
 
 import pytest
 
+from minik8s.proxy import component, options
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.tracker import ChangeTracker
@@ -275,3 +277,14 @@ async def test_cluster_ips_are_added_to_loopback_and_released_as_root() -> None:
                 running.cancel()
                 await asyncio.gather(running, return_exceptions=True)
                 assert "10.96.0.10" not in addresses()
+
+
+async def test_an_sctp_port_gets_a_warning_event_with_the_remedy():
+    forwarder = Forwarder()
+    events = Mock()
+    component._record_events(events, options.read([]), "node", [forwarder.proxy], {"default/web": service()})
+    await forwarder.serve(9, protocol="SCTP")
+    subject, kind, reason, message = events.event.call_args.args
+    assert (subject["kind"], kind, reason) == ("Service", "Warning", "UnsupportedProtocol")
+    assert "80/SCTP" in message
+    assert "nftables" in message
