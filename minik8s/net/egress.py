@@ -13,12 +13,11 @@ from functools import cached_property
 from typing import Any
 
 import httpx
+import socksio
 
 from minik8s.net.httpproxy import InvalidProxy, Proxy, proxy_for
 from minik8s.net.tls import truststore
 
-_SOCKS_SECONDS = 60.0  # until the response headers; httpcore's SOCKS handshake has no timeout of its own
-_SOCKS_PORT = 1080
 _CA_HINT = "; add the issuing CA to the system trust store (update-ca-certificates) or name it in SSL_CERT_FILE"
 _NO_SECURE_RENEGOTIATION = (
     "the server, or a proxy that inspects TLS, lacks secure renegotiation (RFC 5746), which OpenSSL 3 requires; "
@@ -84,14 +83,14 @@ def _explained(proxy: Proxy | None) -> Iterator[None]:
         raise httpx.ConnectTimeout(f"{prefix}timed out") from None
     except (OSError, httpx.InvalidURL) as error:  # the trust store, or the proxy's URL
         raise httpx.ConnectError(f"{prefix}{error}") from None
-    except Exception as error:
-        if not _is_socks(proxy):
-            raise
-        raise httpx.ProxyError(f"{prefix}SOCKS5 handshake failed: {error}") from None  # httpcore lets socksio's through
+    except socksio.SOCKSError as error:  # httpcore lets these through
+        raise httpx.ProxyError(f"{prefix}SOCKS5 handshake failed: {error}") from None
 
 
-def _is_socks(proxy: Proxy | None) -> bool:
-    return proxy is not None and proxy.url.lower().startswith("socks")
+def _deadline(request: httpx.Request) -> float | None:
+    """Return the sum of a request's timeouts, which bounds a proxy's handshake. httpcore itself does not."""
+    timeouts = request.extensions["timeout"].values()
+    return None if None in timeouts else sum(timeouts)
 
 
 class _Routing:
@@ -111,8 +110,6 @@ class _Routing:
         }
         if proxy is not None:
             url = httpx.URL(proxy.url)
-            if _is_socks(proxy):  # the proxy resolves names under either scheme
-                url = url.copy_with(scheme="socks5", port=url.port or _SOCKS_PORT)
             options["proxy"] = httpx.Proxy(url, ssl_context=self._system_context if url.scheme == "https" else None)
         return options
 
@@ -129,7 +126,7 @@ class _AsyncTransport(_Routing, httpx.AsyncBaseTransport):
         with _explained(proxy):
             if proxy not in self._pools:
                 self._pools[proxy] = httpx.AsyncHTTPTransport(**self._pool_options(proxy))
-            async with asyncio.timeout(_SOCKS_SECONDS if _is_socks(proxy) else None):
+            async with asyncio.timeout(_deadline(request) if proxy else None):
                 return await self._pools[proxy].handle_async_request(request)
 
     async def aclose(self) -> None:

@@ -12,7 +12,6 @@ from typing import Any
 
 import httptools
 
-from minik8s.kubeclient.transport import tunnel
 from minik8s.kubeclient.transport.wire import (
     CONNECT_TIMEOUT,
     ConnectionBroken,
@@ -21,6 +20,7 @@ from minik8s.kubeclient.transport.wire import (
     Response,
     ResponseReader,
     Transport,
+    through_proxy,
 )
 from minik8s.net import keepalive, socketerror
 
@@ -189,7 +189,7 @@ class BlockingClient(Transport):
     def _connect(self, timeout: float = CONNECT_TIMEOUT) -> socket.socket:
         try:
             if self._proxy_url:
-                sock = tunnel.connect(self._proxy_url, self._host, self._port)
+                sock = through_proxy(self._proxy_url, self._host, self._port)
             else:
                 sock = socket.create_connection((self._host, self._port), timeout)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -9,7 +9,6 @@ import ssl
 from collections.abc import AsyncGenerator
 from typing import Any
 
-from minik8s.kubeclient.transport import tunnel
 from minik8s.kubeclient.transport.connection import FRESH_SECONDS, Channel, Http1Connection
 from minik8s.kubeclient.transport.wire import (
     CONNECT_TIMEOUT,
@@ -19,6 +18,7 @@ from minik8s.kubeclient.transport.wire import (
     ReadTimeout,
     Response,
     Transport,
+    through_proxy,
 )
 from minik8s.util.world import current_world
 
@@ -186,7 +186,7 @@ async def route(proxy_url: str, host: str, port: int) -> dict[str, Any]:
     """
     if not proxy_url:
         return {"host": host, "port": port}
-    return {"host": None, "port": None, "sock": await asyncio.to_thread(tunnel.connect, proxy_url, host, port)}
+    return {"host": None, "port": None, "sock": await asyncio.to_thread(through_proxy, proxy_url, host, port)}
 
 
 class _Watchdog:

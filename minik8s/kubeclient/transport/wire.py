@@ -4,6 +4,7 @@
 commands.
 """
 
+import socket
 import ssl
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Mapping
@@ -125,6 +126,13 @@ class ResponseReader:
     def _finish(self) -> None:
         """Handle the end of the current response."""
         raise NotImplementedError
+
+
+def through_proxy(proxy_url: str, host: str, port: int) -> socket.socket:
+    """Return a socket that a proxy has connected to ``host:port``. Blocks, and raises OSError."""
+    from minik8s.kubeclient.transport import tunnel  # most clients have no proxy
+
+    return tunnel.connect(proxy_url, host, port, CONNECT_TIMEOUT)
 
 
 class Transport:

@@ -14,7 +14,9 @@ async def version_through(scheme: str, blocking: bool, seen: list[bytes], *, ref
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if scheme == "http":
             seen.append(await reader.readuntil(b"\r\n\r\n"))
-            writer.write(b"HTTP/1.1 407 Who\r\n\r\n" if refuse else b"HTTP/1.1 200 OK\r\n\r\n")
+            writer.write(b"HTTP/1.1 407 Who\r\n" if refuse else b"HTTP/1.1 200 OK\r\n")
+            await asyncio.sleep(0.01)  # the head arrives in two segments
+            writer.write(b"Proxy-Agent: fake\r\n\r\n")
         else:
             for size, answer in ((4, b"\x05\x02"), (8, b"\x01\x00"), (18, bytes([5, 2 * refuse, 0, 1, *[0] * 6]))):
                 seen.append(await reader.readexactly(size))
