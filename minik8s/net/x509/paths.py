@@ -9,24 +9,17 @@ import datetime
 import functools
 import ssl
 import sys
-import warnings
 from collections.abc import Sequence
 from typing import Any
 
-from minik8s.net.x509.certificate import Certificate, CertificateError
+from minik8s.net.x509.certificate import Certificate
 
 #: ``_ssl.ENCODING_DER``
 _DER = 2
-_MAX_RECORD_BYTES = 1 << 14
-#: The TLS 1.2 suites ECDHE with AES-128-GCM, for an RSA certificate and for others.
-_RSA_SUITE = b"\xc0\x2f"
-_ECDSA_SUITE = b"\xc0\x2b"
-#: Secure renegotiation and the extended master secret, which a client may demand.
-_HELLO_EXTENSIONS = bytes.fromhex("ff01000100 00170000")
 #: cryptography's limit on the intermediates of a path, and Go's on the signatures that are checked in search of one.
 _MAX_INTERMEDIATES = 8
 _MAX_SIGNATURE_CHECKS = 100
-#: The private attributes of classes in ``_ssl`` that ``auth.clientcerts`` and :func:`chain_of` use.
+#: The private attributes of classes in ``_ssl`` that ``tls.clientcerts`` and :func:`chain_of` use.
 _SSL_HOOKS = [("_SSLContext", "_msg_callback")]
 if sys.version_info < (3, 13):
     _SSL_HOOKS += [
@@ -34,7 +27,6 @@ if sys.version_info < (3, 13):
         ("_SSLSocket", "get_unverified_chain"),
         ("Certificate", "public_bytes"),
     ]
-_has_refused_a_forgery = False
 
 
 def check_ssl_hooks() -> None:
@@ -68,44 +60,25 @@ def chain_of(connection: Any, *, verified: bool) -> list[bytes]:
     return [entry.public_bytes(_DER) for entry in chain or ()]
 
 
-def by_openssl(presented: Sequence[Certificate], anchors: Sequence[Certificate]) -> list[bytes]:
-    """Return the path that OpenSSL validates for a server's certificates, in DER; empty if it refuses them.
+def by_openssl(presented: Sequence[Certificate], anchors: Sequence[Certificate], now: float) -> list[bytes]:
+    """Return the path that OpenSSL validates at the Unix time ``now``, in DER; empty if it refuses the certificates.
 
-    OpenSSL also reports a path that it has refused, and only the failure of the handshake tells the two apart. So no
-    path counts until a certificate with a spoilt signature has been seen to fail.
+    No purpose is set, so the caller must check usages and the host.
     """
-    global _has_refused_a_forgery
-    suite = _RSA_SUITE if presented[0].key_type == "RSA" else _ECDSA_SUITE
-    leaf, *intermediates = (certificate.raw for certificate in presented)
-    path = _path_in_handshake(suite, [leaf, *intermediates], anchors)
-    if path and not _has_refused_a_forgery:
-        forged = leaf[:-1] + bytes([leaf[-1] ^ 0x80])  # a certificate ends with its signature
-        if _path_in_handshake(suite, [forged, *intermediates], anchors):
-            raise CertificateError(f"cannot verify certificates: {ssl.OPENSSL_VERSION} did not refuse a forged one")
-        _has_refused_a_forgery = True
-    return path
+    from OpenSSL import crypto  # 5 MB, and only needed for a chain that cryptography refuses
 
-
-def _path_in_handshake(suite: bytes, sent: list[bytes], anchors: Sequence[Certificate]) -> list[bytes]:
-    """Run OpenSSL's verifier, which Python offers only within a handshake.
-
-    A client in memory is shown a TLS 1.2 server's first two messages, ServerHello and Certificate. If it then waits
-    for the third, it has accepted the certificates.
-    """
-    hello = b"\x03\x03" + bytes(32) + b"\0" + suite + b"\0" + _sized(2, _HELLO_EXTENSIONS)
-    certificates = _sized(3, b"".join(_sized(3, certificate) for certificate in sent))
-    messages = b"\x02" + _sized(3, hello) + b"\x0b" + _sized(3, certificates)
-    incoming = ssl.MemoryBIO()
-    for start in range(0, len(messages), _MAX_RECORD_BYTES):
-        incoming.write(b"\x16\x03\x03" + _sized(2, messages[start : start + _MAX_RECORD_BYTES]))
+    load = functools.partial(crypto.load_certificate, crypto.FILETYPE_ASN1)
+    store = crypto.X509Store()
+    store.set_flags(crypto.X509StoreFlags.PARTIAL_CHAIN)
+    store.set_time(datetime.datetime.fromtimestamp(now, datetime.UTC))
     try:
-        client = _client_context(tuple(anchor.raw for anchor in anchors)).wrap_bio(incoming, ssl.MemoryBIO())
-        client.do_handshake()
-    except ssl.SSLWantReadError:
-        return chain_of(client, verified=True)
-    except ssl.SSLError:
-        pass
-    return []
+        for anchor in anchors:
+            store.add_cert(load(anchor.raw))
+        leaf, *intermediates = (load(certificate.raw) for certificate in presented)
+        path = crypto.X509StoreContext(store, leaf, intermediates).get_verified_chain()
+    except (crypto.X509StoreContextError, crypto.Error):
+        return []
+    return [crypto.dump_certificate(crypto.FILETYPE_ASN1, certificate) for certificate in path]
 
 
 def by_cryptography(presented: Sequence[Certificate], anchors: Sequence[Certificate], now: float) -> list[bytes]:
@@ -116,22 +89,9 @@ def by_cryptography(presented: Sequence[Certificate], anchors: Sequence[Certific
     depth = min(len(presented) - 1, _MAX_INTERMEDIATES)
     if not anchors or _has_too_many_paths(presented, depth):
         return []
-    from cryptography import x509
-    from cryptography.hazmat.primitives.serialization import Encoding
-    from cryptography.x509 import verification
+    from minik8s.net.x509 import webpki  # cryptography is large
 
-    anything = verification.ExtensionPolicy.permit_all()
-    for_cas = anything.require_present(x509.BasicConstraints, verification.Criticality.AGNOSTIC, None)
-    builder = verification.PolicyBuilder().extension_policies(ca_policy=for_cas, ee_policy=anything)
-    builder = builder.time(datetime.datetime.fromtimestamp(now, datetime.UTC)).max_chain_depth(depth)
-    try:
-        with warnings.catch_warnings(action="ignore"):  # about a serial number of zero, which Go has written
-            store = verification.Store([x509.load_der_x509_certificate(anchor.raw) for anchor in anchors])
-            leaf, *intermediates = (x509.load_der_x509_certificate(certificate.raw) for certificate in presented)
-            path = builder.store(store).build_client_verifier().verify(leaf, intermediates).chain
-    except (verification.VerificationError, ValueError):
-        return []
-    return [certificate.public_bytes(Encoding.DER) for certificate in path]
+    return webpki.path([certificate.raw for certificate in presented], [anchor.raw for anchor in anchors], now, depth)
 
 
 def _has_too_many_paths(presented: Sequence[Certificate], depth: int) -> bool:
@@ -148,14 +108,3 @@ def _has_too_many_paths(presented: Sequence[Certificate], depth: int) -> bool:
         if checks > _MAX_SIGNATURE_CHECKS:
             return True
     return False
-
-
-@functools.lru_cache(16)
-def _client_context(anchors: tuple[bytes, ...]) -> ssl.SSLContext:
-    context = openssl_context(ssl.PROTOCOL_TLS_CLIENT, anchors)
-    context.maximum_version = ssl.TLSVersion.TLSv1_2
-    return context
-
-
-def _sized(length_bytes: int, data: bytes) -> bytes:
-    return len(data).to_bytes(length_bytes) + data

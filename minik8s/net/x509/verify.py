@@ -22,8 +22,8 @@ CLIENT_AUTH = "1.3.6.1.5.5.7.3.2"
 _ANY_USAGE = "2.5.29.37.0"
 #: Certificates from a leaf to a trusted one.
 Chain = tuple[Certificate, ...]
-#: Given the anchors, returns a validated path in DER.
-_Verifier = Callable[[list[Certificate]], list[bytes]]
+#: Given a peer's certificates, the anchors and the time, returns a validated path in DER.
+_Verifier = Callable[[Sequence[Certificate], Sequence[Certificate], float], list[bytes]]
 
 
 class Pool:
@@ -92,22 +92,23 @@ def verify_server(presented: Sequence[Certificate], roots: Pool, host: str, now:
     """
     if problem := _defect(presented[0], now) or _host_mismatch(presented[0], host):
         raise CertificateError(problem)
-    return _verify(presented, roots, SERVER_AUTH, now, lambda anchors: paths.by_openssl(presented, anchors))
+    return _verify(presented, roots, SERVER_AUTH, now, (paths.by_cryptography, paths.by_openssl))
 
 
 def verify_client(presented: Sequence[Certificate], roots: Pool, openssl_path: list[bytes], now: float) -> Chain:
     """Like :func:`verify_server`, for a client. ``openssl_path`` is what OpenSSL validated in the handshake, if any."""
     if problem := _defect(presented[0], now):
         raise CertificateError(problem)
-    return _verify(presented, roots, CLIENT_AUTH, now, lambda _: openssl_path)
+    return _verify(presented, roots, CLIENT_AUTH, now, (lambda *_: openssl_path, paths.by_cryptography))
 
 
-def _verify(presented: Sequence[Certificate], roots: Pool, usage: str, now: float, by_openssl: _Verifier) -> Chain:
+def _verify(
+    presented: Sequence[Certificate], roots: Pool, usage: str, now: float, verifiers: Sequence[_Verifier]
+) -> Chain:
     anchors = roots.anchors_for(presented)
-    verifiers: list[_Verifier] = [by_openssl, lambda anchors: paths.by_cryptography(presented, anchors, now)]
     problem = ""
     for verifier in verifiers if anchors else ():
-        chain = _up_to_a_root([*map(parse, verifier(anchors))], roots)
+        chain = _up_to_a_root([*map(parse, verifier(presented, anchors, now))], roots)
         if not chain or chain[0].raw != presented[0].raw:
             continue
         refusal = _broken_link(chain, now) or _violation(chain, usage)

@@ -44,7 +44,7 @@ def judge(*presented: Certificate) -> None:
 
 
 def test_an_ordinary_certificate_needs_no_second_verifier(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(paths, "by_cryptography")
+    monkeypatch.setattr(paths, "by_cryptography", None)
     chain = clientcerts.verified(connect("plain", tmp_path))
     assert chain is not None
     assert chain[0].common_name.endswith("leaf")
@@ -195,22 +195,14 @@ def judge_server(description: str):
     return verify_server(presented, Pool.from_pem(chain.bundle.encode()), traits.HOST, time.time())
 
 
-def test_an_openssl_that_goes_on_after_a_refusal_is_not_believed(monkeypatch):
-    def lenient(anchors):
-        context = paths.openssl_context(ssl.PROTOCOL_TLS_CLIENT, anchors)
-        context.verify_mode = ssl.CERT_NONE
-        return context
-
-    monkeypatch.setattr(paths, "_client_context", lenient)
-    monkeypatch.setattr(paths, "_has_refused_a_forgery", False)
-    for description in ("leaf:forged", "plain"):
-        with pytest.raises(CertificateError, match="did not refuse a forged one"):
-            judge_server(description)
+def test_an_ordinary_server_needs_no_second_verifier(monkeypatch):
+    monkeypatch.setattr(paths, "by_openssl", None)
+    assert judge_server("plain")
 
 
-@pytest.mark.parametrize("outcome", [ssl.SSLWantReadError, ssl.SSLError, None], ids=["waits", "fails", "returns"])
-def test_an_openssl_that_does_not_read_the_fabricated_hello_vouches_for_nothing(monkeypatch, outcome):
-    monkeypatch.setattr(ssl.SSLObject, "do_handshake", Mock(side_effect=outcome))
-    assert judge_server("plain"), "cryptography validates it"
+@pytest.mark.parametrize("absent", ["by_openssl", "by_cryptography"])
+def test_each_verifier_alone_accepts_a_server_and_refuses_a_forgery(monkeypatch, absent):
+    monkeypatch.setattr(paths, absent, lambda *_: [])
+    assert judge_server("plain")
     with pytest.raises(CertificateError, match="unknown authority"):
         judge_server("leaf:forged")
