@@ -55,7 +55,7 @@ async def _explain(findings: list[Finding], client: Client, provider: Provider) 
         return {}
     # A cluster whose data are elsewhere may still have a folder, on a disk that is full.
     is_home_full = diskspace.is_full(home.path)
-    elsewhere = None if is_home_full and home.exists() else await asyncio.to_thread(provider.usage_elsewhere)
+    elsewhere = None if is_home_full and home.exists() else await asyncio.to_thread(provider.data.usage_elsewhere)
     if elsewhere:
         room = elsewhere.room
         disk = f"{elsewhere.disk_name}: {megabytes(room.free, 0)} of {megabytes(room.size, 0)} free"

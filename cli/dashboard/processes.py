@@ -38,7 +38,7 @@ class LocalProcesses:
         """Return a row for each supervised process, or None if the cluster has no supervisor here, as in Compose."""
         await self._authorize()
         home = home_of(self._session.config)
-        if home is None or not provider_of_remains(home).is_beside_data:
+        if home is None or not provider_of_remains(home).data.is_beside_data:
             return None
         try:
             spec = Spec.load(home)

@@ -115,7 +115,7 @@ def export_logs(options: Options) -> list[str]:
     provider = provider_of(selected_home(options))
     directory = options.words[0] if options.words else tempfile.mkdtemp()
     marker = Path(directory, "kind-version.txt")
-    names = ["cluster", *(f"{component}.log" for component in provider.logged())]
+    names = ["cluster", *(f"{component}.log" for component in provider.logs.logged())]
     taken = [name for name in names if os.path.lexists(Path(directory, name))]
     if taken and not marker.exists():
         raise ClusterError(
@@ -124,9 +124,9 @@ def export_logs(options: Options) -> list[str]:
         )
     os.makedirs(directory, exist_ok=True)
     marker.write_text(f"{_long_version()}\n")
-    for component in provider.logged():
+    for component in provider.logs.logged():
         with open(Path(directory, f"{component}.log"), "wb") as file:
-            file.writelines(provider.log(component))
+            file.writelines(provider.logs.log(component))
     dump = [*MK8S, "cluster-info", "dump", "--all-namespaces", f"--output-directory={directory}/cluster"]
     dump.append(f"--kubeconfig={provider.kubeconfig}")
     if not provider.is_running() or programs.run_attached(dump).code:

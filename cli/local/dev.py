@@ -40,7 +40,7 @@ async def dev(session: Session, options: DevOptions) -> int:
         stack.callback(_restore_terminal, _terminal_modes())
         name = named_components(home, options)[0]  # the provider stops its other replicas
         sources = SourceFiles(ROOT / package for package in packages_of(name)) if options.watch else None
-        foreground = provider_of(home).foreground(name, options.debug_port)  # a refusal comes first
+        foreground = provider_of(home).components.foreground(name, options.debug_port)  # a refusal comes first
         _say(f"moving {name} to this terminal; Ctrl-C hands it back")
         with foreground as component:
             _say(shlex.join(component.command))

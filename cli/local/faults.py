@@ -21,7 +21,8 @@ async def kill(session: Session, options: FaultOptions) -> int:
     """Kill the named components."""
     with running_cluster(options) as home:
         for name in named_components(home, options):
-            print(f"{name} killed (pid {faults.kill(home, name)}); {provider_of(home).restarter(name)} restarts it")
+            pid = faults.kill(home, name)
+            print(f"{name} killed (pid {pid}); {provider_of(home).faults.restarter(name)} restarts it")
     return 0
 
 

@@ -83,7 +83,7 @@ def _beside_data(options: NameOptions, command: str, *arguments: str, output: Pa
     """Return the cluster if its data are here. If not, run the command where they are, and exit with its code."""
     home = Home(selection.cluster(options.name))
     words = [*command.split(), f"--name={home.name}", *arguments]
-    if (code := provider_of(home).run_beside_data(words, output=output)) is not None:
+    if (code := provider_of(home).data.run_beside_data(words, output=output)) is not None:
         raise SystemExit(code)
     return home
 
@@ -131,7 +131,7 @@ def _write_problems(home: Home) -> list[str]:
     is_running = provider.is_running()
     is_in_toolbox = selection.TOOLBOX_VARIABLE in os.environ  # the command that started us has asked the API
     problems = [] if is_in_toolbox else lockouts.problems(provider)
-    if not problems and is_running and provider.is_beside_data and asyncio.run(storespace.is_full(home)):
+    if not problems and is_running and provider.data.is_beside_data and asyncio.run(storespace.is_full(home)):
         problems.append(str(lockouts.full_store(f" --name {home.name}")))
     return problems
 
@@ -139,7 +139,7 @@ def _write_problems(home: Home) -> list[str]:
 def _compact(options: NameOptions) -> None:
     provider = provider_of(Home(selection.cluster(options.name)))
     provider.require_running()
-    provider.make_room()
+    provider.data.make_room()
     storespace.compact(_beside_data(options, "store compact"), Progress())
 
 

@@ -43,7 +43,7 @@ def _run(verb: str, argv: list[str]) -> int:
     try:
         home = Home(selection.cluster(options.name))
         provider = provider_of(home)
-        if (code := provider.run_beside_data(["snapshot", verb, f"--name={home.name}", *argv])) is not None:
+        if (code := provider.data.run_beside_data(["snapshot", verb, f"--name={home.name}", *argv])) is not None:
             is_restored = verb == "restore" and code == 0 and not options.dry_run
             if is_restored and not provider.is_running():
                 restored.record_from_volume(home, Progress())

@@ -32,7 +32,7 @@ async def print_log(session: Session, options: LogsOptions) -> bool:
         selected = await select(session, options)
         if selected:
             provider, name = selected
-            write(provider.log(name, tail=options.tail, follow=options.follow))
+            write(provider.logs.log(name, tail=options.tail, follow=options.follow))
     except ClusterError as error:
         raise CliError(str(error)) from None
     return selected is not None
@@ -61,7 +61,7 @@ async def select(session: Session, options: LogsOptions) -> tuple[Provider, str]
         return None
     try:
         provider = provider_of(home)
-        known = provider.logged()
+        known = provider.logs.logged()
     except ClusterError:
         if explicit:
             raise

@@ -32,7 +32,7 @@ def components(config: Config) -> States:
     """
     home = home_of(config)
     try:
-        problem = provider_of(home).disk_problem() if home else ""
+        problem = provider_of(home).advice.disk_problem() if home else ""
         disk_state = {"disk": ComponentState("full", problem)} if problem else {}
         if home is None or not faults.is_running(home):
             return disk_state
@@ -40,7 +40,7 @@ def components(config: Config) -> States:
         is_unfiltered = provider.shares_host_network or bool(provider.spec.iptables_limitations)
         is_unfiltered = is_unfiltered or not provider.spec.has_addon("networkPolicies")
         states = {}
-        for name, state in provider.states().items():
+        for name, state in provider.components.states().items():
             ignores_policies = is_unfiltered and name.startswith("proxy")
             if state == "down":
                 line = "".join(lockouts.last_lines(provider, name, 1))

@@ -333,14 +333,14 @@ class Cluster:
     @property
     def components(self) -> Names:
         """The names of the cluster's processes, such as ``apiserver-0``, ``scheduler`` and ``kubelet-node-1``."""
-        return sorted(provider_of(self.home).states()) if self.home.exists() else []
+        return sorted(provider_of(self.home).components.states()) if self.home.exists() else []
 
     def kill(self, component: str, number: int = signal.SIGKILL) -> int:
         """Send a signal to a cluster component and return its pid. A killed one is soon restarted."""
         provider = provider_of(self.home)
-        if provider.states().get(component, DOWN) == DOWN:
+        if provider.components.states().get(component, DOWN) == DOWN:
             raise ClusterError(f"{component} is not running; the components are {', '.join(self.components)}")
-        return provider.signal(component, number)
+        return provider.faults.signal(component, number)
 
     def status(self) -> Status:
         """Return what ``mk8s status`` shows: the ``processes``, the ``nodes``, and whether all are ``healthy``."""
@@ -365,7 +365,7 @@ class Cluster:
         log = self.home.log(component)
         if not log.exists():  # the component runs in a container, so this is a copy of its log so far
             log = log.with_suffix(".copy")
-            log.write_bytes(b"".join(provider_of(self.home).log(component)))
+            log.write_bytes(b"".join(provider_of(self.home).logs.log(component)))
         return log
 
     @cached_property

@@ -17,7 +17,7 @@ from minik8s.cluster.state.home import Home
 
 def components(home: Home) -> list[str]:
     """Return the names of the cluster's components, such as ``apiserver-0``, ``scheduler`` and ``kubelet-node-1``."""
-    return sorted(provider_of_remains(home).states())
+    return sorted(provider_of_remains(home).components.states())
 
 
 def resolve(name: str, known: list[str]) -> str:
@@ -54,7 +54,7 @@ def resume(home: Home, component: str) -> bool:
 
 def paused(home: Home) -> list[str]:
     """Return the names of the paused components; none for a cluster that is not running."""
-    return [name for name, state in provider_of_remains(home).states().items() if state == PAUSED]
+    return [name for name, state in provider_of_remains(home).components.states().items() if state == PAUSED]
 
 
 def resume_all(home: Home) -> list[str]:
@@ -62,7 +62,7 @@ def resume_all(home: Home) -> list[str]:
     resumed = []
     for name in paused(home):
         with contextlib.suppress(ClusterError):  # it was killed meanwhile
-            provider_of_remains(home).signal(name, signal.SIGCONT)
+            provider_of_remains(home).faults.signal(name, signal.SIGCONT)
             resumed.append(name)
     return resumed
 
@@ -72,7 +72,7 @@ def end_all(home: Home, progress: Progress) -> None:
     for name in resume_all(home):
         progress.done(f"resumed {name}, which was paused")
     for node in partitioned(home):
-        provider_of_remains(home).set_connected(node, connected=True)
+        provider_of_remains(home).faults.set_connected(node, connected=True)
         progress.done(f"reconnected {node}, which was partitioned")
 
 
@@ -91,7 +91,7 @@ def heal(home: Home, node: str) -> bool:
 
 def partitioned(home: Home) -> list[str]:
     """Return the names of the partitioned nodes; none for a cluster that is not running."""
-    return provider_of_remains(home).partitioned()
+    return provider_of_remains(home).faults.partitioned()
 
 
 def is_running(home: Home) -> bool:
@@ -108,9 +108,9 @@ def _signal(home: Home, component: str, number: int) -> tuple[int, str]:
     """Signal a component, and return its pid and its previous state."""
     provider = provider_of(home)
     provider.require_running()
-    states = provider.states()
+    states = provider.components.states()
     name = resolve(component, sorted(states))
-    return provider.signal(name, number), states[name]
+    return provider.faults.signal(name, number), states[name]
 
 
 def _set_connected(home: Home, node: str, *, connected: bool) -> bool:
@@ -122,4 +122,4 @@ def _set_connected(home: Home, node: str, *, connected: bool) -> bool:
             f"{node!r} is not one of this machine's nodes with a network of their own "
             f"({', '.join(nodes) or 'it has none'}); to silence a hollow or joined node, pause its kubelet"
         )
-    return provider.set_connected(node, connected=connected)
+    return provider.faults.set_connected(node, connected=connected)

@@ -1,4 +1,4 @@
-"""A component that runs on this process's standard streams, as ``Provider.foreground`` yields it."""
+"""A component that runs on this process's standard streams, as ``Components.foreground`` yields it."""
 
 import contextlib
 import select

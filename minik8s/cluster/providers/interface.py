@@ -1,4 +1,4 @@
-"""What an operation may ask of the provider that runs a cluster: its life cycle, and a few small interfaces.
+"""What an operation may ask of the provider that runs a cluster: its life cycle, and the parts that it has.
 
 Components have the plan's names everywhere: ``etcd-0``, ``apiserver-0``, ``kubelet-node-1``. The caller passes only
 names that the cluster has. A provider records nothing, but asks the kernel or the engine at each call. Methods block
@@ -7,7 +7,7 @@ until they have had their effect, and raise ClusterError with what the user can 
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
@@ -16,7 +16,6 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -194,23 +193,6 @@ class Lifecycle(Handle):
     def launch(self, startup: Startup, *, is_running: bool) -> Launch:
         """Return the actions that start the missing components, and run none."""
 
-    @contextmanager
-    def starting(self, startup: Startup) -> Iterator[None]:
-        """Run :meth:`launch` around a block, for programs that have no runner."""
-        self.complete_spec()
-        launch = self.launch(startup, is_running=self.is_running())
-        try:
-            for action in launch.prepare:
-                action.run()
-            yield
-            for action in launch.start:
-                action.run()
-        except BaseException:
-            for action in reversed([*launch.prepare, *launch.start]):
-                if action.abort:
-                    action.abort()
-            raise
-
     async def install_addons(self, client: "Client", progress: Progress) -> None:
         """Create the objects of the components that run in pods, if any. Called once the API server answers."""
 
@@ -256,7 +238,7 @@ class Lifecycle(Handle):
         """
 
 
-class Components(Handle):
+class Components(ABC):
     """Observes the components, and takes some out of service for a while."""
 
     @abstractmethod
@@ -269,7 +251,7 @@ class Components(Handle):
 
     @abstractmethod
     async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
-        """Probe the components, and append the provider's own faults to ``problems``. Call :meth:`in_network`.
+        """Probe the components, and append the provider's faults to ``problems``. Call in the cluster's network.
 
         ``silent`` has the health of those that cannot answer, which are not probed.
         """
@@ -283,7 +265,7 @@ class Components(Handle):
         """Lend us a component during a block. No pause may kill it. debugpy listens on ``debug_port``, unless 0."""
 
 
-class Nodes(Handle):
+class Nodes(ABC):
     """Enters and removes nodes. :meth:`Lifecycle.launch` adds them."""
 
     @abstractmethod
@@ -314,7 +296,7 @@ class Nodes(Handle):
         """Run a command, by default a shell, on a node with our streams. Return its exit code, or become it."""
 
 
-class Faults(Handle):
+class Faults(ABC):
     """Injects faults into components and nodes."""
 
     @abstractmethod
@@ -338,7 +320,7 @@ class Faults(Handle):
         """List the nodes that are cut off."""
 
 
-class Logs(Handle):
+class Logs(ABC):
     """Reads the components' logs."""
 
     @abstractmethod
@@ -350,15 +332,7 @@ class Logs(Handle):
         """Yield a log, or its last ``tail`` lines unless that is -1. With ``follow``, go on as it grows."""
 
 
-class Images(Handle):
-    """Finds images that the nodes have without loading."""
-
-    def has_image(self, name: str) -> bool:
-        """Return whether the provider's own Docker engine, if it has one, has an image."""
-        return False
-
-
-class Data(Handle):
+class Data(ABC):
     """Reaches the store and the keys, which may be in a container's volumes."""
 
     @property
@@ -377,6 +351,7 @@ class Data(Handle):
         """Move a file of ``home`` from beside the data to ``target``. Return whether there was one to fetch."""
         return False
 
+    @abstractmethod
     def make_room(self) -> None:
         """Delete the members' ballast if their disk is too full for :meth:`run_beside_data`."""
 
@@ -389,7 +364,7 @@ class Data(Handle):
         """Return the store's members by component; none for an external etcd. They are valid only beside the data."""
 
 
-class Advice(Handle):
+class Advice(ABC):
     """Explains what the cluster lacks, and where the user repairs it."""
 
     @property
@@ -398,36 +373,46 @@ class Advice(Handle):
         return ""
 
     @property
+    @abstractmethod
     def data_place(self) -> str:
         """Where a stopped cluster's data and logs are, as the end of a sentence."""
-        return str(self.home.path)
 
     def repair_advice(self) -> str:
         """Return the lines that end the error of a failed resume, if the cluster must run on to be repaired."""
         return ""
 
+    @abstractmethod
     def editable_flags(self, component: str) -> list[str]:
         """Return the arguments that the user may have given a component, in the place of :meth:`flag_advice`."""
-        return [flag for flags in self.spec.config.flags.values() for flag in flags]
 
+    @abstractmethod
     def flag_advice(self, component: str) -> str:
         """Say where the user corrects a component's flags."""
-        return f"if a flag is wrong, correct it in the cluster's file, and run: {self.start_command} --config FILE"
 
+    @abstractmethod
     def network_overlaps(self) -> list[str]:
         """Describe the cluster's ranges that hide a network of this machine. Call in the machine's network."""
-        from minik8s.cluster.host.networking import overlaps
 
-        return overlaps.problems(self.spec)
-
+    @abstractmethod
     def disk_problem(self) -> str:
         """Return a sentence that names the disk and the remedy if the cluster's data have no room, else ""."""
-        return disk.problem(self.home)
 
 
-class Diagnosis(Components, Logs, Data, Advice):
-    """What it takes to find out why a cluster does not work."""
+class Diagnosis(Handle):
+    """A cluster with the parts that it takes to find out why it does not work."""
+
+    components: Components
+    logs: Logs
+    data: Data
+    advice: Advice
 
 
-class Provider(Lifecycle, Nodes, Faults, Images, Diagnosis):
-    """Runs one cluster: the sum of the interfaces above."""
+class Provider(Lifecycle, Diagnosis):
+    """Runs one cluster, and has all of the parts above."""
+
+    nodes: Nodes
+    faults: Faults
+
+    def has_image(self, name: str) -> bool:
+        """Return whether the provider's own Docker engine, if it has one, has an image."""
+        return False

@@ -75,7 +75,7 @@ def require_free_name(home: Home) -> None:
         return
     has_cluster = bool(selection.clone_kubeconfig())
     with contextlib.suppress(ClusterError, ImportError):  # without an engine, the clone has no containers
-        has_cluster = has_cluster or bool(registry.provider_of(home).states())
+        has_cluster = has_cluster or bool(registry.provider_of(home).components.states())
     if has_cluster:
         raise ClusterError(
             f"{home.name} is the name of the Compose cluster in {clone}: start that with docker compose up -d, "

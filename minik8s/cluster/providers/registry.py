@@ -69,4 +69,4 @@ def provider_for(home: Home, spec: Spec) -> Provider:
 
 
 def store_members(home: Home) -> dict[str, Member]:
-    return provider_of(home).members()
+    return provider_of(home).data.members()

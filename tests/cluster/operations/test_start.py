@@ -33,6 +33,6 @@ def test_it_keeps_what_was_there_and_logs_that_explain_the_failure(monkeypatch, 
     monkeypatch.setattr(inventory, "has_data", lambda home: before == "data")
     monkeypatch.setattr(failure, "disk_hint", lambda home: "full" if before == "full disk" else "")
     monkeypatch.setattr(startwatch, "is_repairable", lambda provider: before == "stopped")
-    start.diagnosis = Mock(repair_advice=str)
+    start.diagnosis = Mock(advice=Mock(repair_advice=str))
     aftermath.recover(start, error("failed"))
     assert [call.kwargs for call in down.abort_start.mock_calls] == stops

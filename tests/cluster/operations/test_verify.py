@@ -88,13 +88,13 @@ def lease(holder="new", renewed=None):
 
 async def await_components(rows, leases, restarts=Restarts()):
     """Wait while a cluster answers with each of ``rows`` and ``leases`` in turn. Return the Leases' names, and the notes."""
-    cluster = SimpleNamespace(spec=Spec("demo"), health=AsyncMock(side_effect=rows))
+    cluster = SimpleNamespace(spec=Spec("demo"), components=SimpleNamespace(health=AsyncMock(side_effect=rows)))
     get = AsyncMock(side_effect=leases)
     progress = MagicMock()
     await firstsync.await_components(
         cluster, MagicMock(resource=lambda *_: SimpleNamespace(get=get)), restarts, progress
     )
-    assert cluster.health.call_count == len(rows)
+    assert cluster.components.health.call_count == len(rows)
     return [call.args[0] for call in get.mock_calls], [call.args[0] for call in progress.note.mock_calls]
 
 

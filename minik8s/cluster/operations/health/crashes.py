@@ -6,7 +6,7 @@ A usage error and upstream's programs record none. A flag is then blamed only if
 import re
 
 from minik8s.cluster.operations.health import lockouts
-from minik8s.cluster.providers.interface import Advice
+from minik8s.cluster.providers.interface import Diagnosis
 from minik8s.componentbase import exitcause
 
 #: The errors of a machine that has run out of something. No flag is at fault, even if they name its file.
@@ -35,18 +35,20 @@ def named_flag(line: str, arguments: list[str]) -> str:
     return ""
 
 
-def advice(provider: Advice, component: str, last_line: str) -> str:
+def advice(provider: Diagnosis, component: str, last_line: str) -> str:
     """Return what follows from the last line of a component's log."""
     cause = exitcause.parse(last_line)
     if cause and cause.errno in _SHORTAGES:
         return _SHORTAGES[cause.errno]
     # One argument may be a whole shell command.
-    flags = [flag for argument in provider.editable_flags(component) for flag in re.split(r"\s+(?=--)", argument)]
+    flags = [
+        flag for argument in provider.advice.editable_flags(component) for flag in re.split(r"\s+(?=--)", argument)
+    ]
     if cause and cause.path:
         by_value = {value: name for name, _, value in (flag.partition("=") for flag in flags)}
         flag = by_value.get(cause.path, "")
     else:
         flag = "" if _NO_ERROR.match(last_line) else named_flag(last_line, flags)
     if flag:
-        return f"that concerns {flag}; {provider.flag_advice(component)}"
+        return f"that concerns {flag}; {provider.advice.flag_advice(component)}"
     return lockouts.unknown_cause(provider, component)

@@ -29,7 +29,7 @@ def _measure(home: Home, spec: Spec) -> list[Use]:
         Use(Kind.UNNEEDED_LAYERS, _unneeded_layers()),
         Use(Kind.LOGS, [home.logs, *(node / "logs" for node in nodes)]),
         Use(Kind.PODS, [node / name for node in nodes for name in ("pods", "native")]),
-        Use(Kind.STORE, [member.directory for member in provider_for(home, spec).members().values()]),
+        Use(Kind.STORE, [member.directory for member in provider_for(home, spec).data.members().values()]),
     ]
     for use in uses:
         use.paths = [path for path in use.paths if os.path.isdir(path) and diskspace.is_same_disk(path, home.path)]

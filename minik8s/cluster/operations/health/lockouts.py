@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from minik8s.cluster.operations.store import storespace
-from minik8s.cluster.providers.interface import Data, Diagnosis, Handle, Logs
+from minik8s.cluster.providers.interface import Diagnosis, Handle
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 
@@ -59,10 +59,10 @@ class _Caller(NamedTuple):
 def problems(provider: Diagnosis) -> list[str]:
     """Describe why a cluster, running or not, cannot write: a full disk, and its lockouts."""
     found = asyncio.run(find(provider)) if provider.is_running() else []
-    return [*filter(None, [provider.disk_problem()]), *map(str, found)]
+    return [*filter(None, [provider.advice.disk_problem()]), *map(str, found)]
 
 
-async def find(provider: Data) -> list[Lockout]:
+async def find(provider: Diagnosis) -> list[Lockout]:
     """Return a running cluster's lockouts. There are none to find if its API server does not answer this user."""
     try:
         config = Config.load(str(provider.kubeconfig))
@@ -72,7 +72,7 @@ async def find(provider: Data) -> list[Lockout]:
         return []  # the callers report an API server that they cannot reach
 
 
-async def _find(client: Client, provider: Data) -> list[Lockout]:
+async def _find(client: Client, provider: Diagnosis) -> list[Lockout]:
     flag = f" --name {provider.home.name}"
     try:
         if lockouts := of_store(await _get(client, "/debug/etcd/members"), flag):
@@ -107,11 +107,11 @@ def unknown_cause(provider: Handle, component: str) -> str:
     return f"no more is known of the cause; see the log: mk8s logs component/{component}{provider.cluster_flag}"
 
 
-def last_lines(provider: Logs, component: str, count: int) -> list[str]:
+def last_lines(provider: Diagnosis, component: str, count: int) -> list[str]:
     """Return up to ``count`` distinct lines from the end of a component's log, without the frames of tracebacks."""
-    if component not in provider.logged():
+    if component not in provider.logs.logged():
         return []
-    text = b"".join(provider.log(component, tail=10 * count)).decode(errors="replace")
+    text = b"".join(provider.logs.log(component, tail=10 * count)).decode(errors="replace")
     lines = [line for line in text.splitlines() if line and not line.startswith(("  ", "Traceback (most recent call"))]
     return list(dict.fromkeys(reversed(lines[-count:])))[::-1]
 
@@ -148,8 +148,8 @@ def of_store(document: dict[str, Any], flag: str = "") -> list[Lockout]:
     return lockouts
 
 
-async def _is_store_full(provider: Data) -> bool:
-    return provider.is_beside_data and await storespace.is_full(provider.home)
+async def _is_store_full(provider: Diagnosis) -> bool:
+    return provider.data.is_beside_data and await storespace.is_full(provider.home)
 
 
 # -- the components' requests --

@@ -16,7 +16,7 @@ from minik8s.cluster.operations.health import crashes, lockouts
 from minik8s.cluster.operations.health.lockouts import Lockout, last_lines
 from minik8s.cluster.operations.store import storespace
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import DOWN, Data, Diagnosis, Handle
+from minik8s.cluster.providers.interface import DOWN, Diagnosis, Handle
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 
@@ -111,7 +111,7 @@ class StartWatch:
         return found
 
     def _compact(self) -> None:
-        if not self._provider.is_beside_data:
+        if not self._provider.data.is_beside_data:
             if failure := self._beside_data("compact"):
                 raise Stuck(failure)
             return
@@ -123,12 +123,12 @@ class StartWatch:
     def _beside_data(self, verb: str) -> str:
         """Run ``mk8s store VERB`` where the data are. Return its error, or an empty string."""
         with contextlib.redirect_stderr(io.StringIO()) as errors:
-            code = self._provider.run_beside_data(["store", verb, f"--name={self._provider.home.name}"])
+            code = self._provider.data.run_beside_data(["store", verb, f"--name={self._provider.home.name}"])
         return (errors.getvalue().strip().removeprefix("error: ") or f"mk8s store {verb} failed") if code else ""
 
     def _new_starts(self) -> dict[str, int]:
         """Return how often each component was started during this start, in start order."""
-        counts = self._provider.start_counts()
+        counts = self._provider.components.start_counts()
         for name, count in counts.items():
             if count < self._starts_before.get(name, 0):  # its pod or container was replaced
                 self._starts_before[name] = 0
@@ -141,10 +141,10 @@ class StartWatch:
         fails may never be seen down.
         """
         restarted = [name for name, count in starts.items() if count >= _MAX_STARTS]
-        states = await asyncio.to_thread(self._provider.states) if restarted else {}
+        states = await asyncio.to_thread(self._provider.components.states) if restarted else {}
         failing = {name for name in restarted if states.get(name, DOWN) == DOWN}
         if suspects := {name for name in restarted if starts[name] > _MAX_STARTS} - failing:
-            rows = await self._provider.health({}, [])
+            rows = await self._provider.components.health({}, [])
             failing |= suspects & {row.name for row in rows if row.health not in ("ok", "unknown")}
         return [name for name in restarted if name in failing]
 
@@ -160,7 +160,7 @@ class StartWatch:
         from minik8s.cluster.operations.store import repair
 
         provider = self._provider
-        if not provider.is_beside_data:
+        if not provider.data.is_beside_data:
             with contextlib.redirect_stdout(io.StringIO()):
                 return self._beside_data("check")
         return "\n".join(repair.problems(provider.home, repair.examine(provider.home, provider.spec)))
@@ -171,23 +171,23 @@ class StartWatch:
             return error
         try:
             causes = [str(lockout) for lockout in asyncio.run(lockouts.find(self._provider))]
-            crashing = asyncio.run(self._crashing(self._provider.start_counts()))
+            crashing = asyncio.run(self._crashing(self._provider.components.start_counts()))
             causes += map(self._describe_crash, crashing[:1])
         except (ClusterError, OSError) as failure:
             causes = [f"the cause could not be looked for: {failure}"]
         return ClusterError("\n".join([str(error), *causes])) if causes else error
 
 
-def is_repairable(provider: Data) -> bool:
+def is_repairable(provider: Diagnosis) -> bool:
     """Return whether a cluster that has failed to resume must run on: its store answers, or other machines need it."""
     return bool(storepeers.load(provider.home).others) or store_answers(provider)
 
 
-def store_answers(provider: Data) -> bool:
+def store_answers(provider: Diagnosis) -> bool:
     """Return whether a quorum of the store answers: directly or, if it has no member here, through the API."""
     from minik8s.cluster.operations.store import repair
 
-    if provider.members():
+    if provider.data.members():
         with contextlib.suppress(ClusterError, OSError):  # its credentials are damaged or missing
             return bool(repair.answering_member(provider.home, provider.spec))
     return asyncio.run(_api_reaches_store(provider))

@@ -17,7 +17,7 @@ from minik8s.cluster.planning.machine import name as machine_name
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import snapshotschedule
-from minik8s.cluster.providers.interface import Advice, Diagnosis, Handle, Row
+from minik8s.cluster.providers.interface import Diagnosis, Handle, Row
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk
 from minik8s.cluster.state.home import Home
@@ -108,9 +108,9 @@ def _unreachable_host(spec: Spec, report: Status) -> list[str]:
         return [str(error)]
 
 
-def network_overlaps(provider: Advice) -> list[str]:
+def network_overlaps(provider: Diagnosis) -> list[str]:
     """Describe the cluster's ranges that hide a network of this machine. Call in the machine's network."""
-    return provider.network_overlaps()
+    return provider.advice.network_overlaps()
 
 
 async def collect(home: Home) -> Status:
@@ -118,8 +118,8 @@ async def collect(home: Home) -> Status:
     provider = provider_of(home)
     spec = provider.spec
     kubeconfig = provider.user_kubeconfig
-    report = Status(home.name, str(kubeconfig.parent), str(kubeconfig), without=provider.limitations)
-    if full_disk := provider.disk_problem():
+    report = Status(home.name, str(kubeconfig.parent), str(kubeconfig), without=provider.advice.limitations)
+    if full_disk := provider.advice.disk_problem():
         report.problems.append(full_disk)
     unfinished = journal.unfinished(home)
     report.problems += unfinished
@@ -129,7 +129,7 @@ async def collect(home: Home) -> Status:
     if unfinished and not provider.kubeconfig.exists():  # a first start has not got to the certificates
         return report
 
-    report.processes = await provider.health(_faults(home, report), report.problems)
+    report.processes = await provider.components.health(_faults(home, report), report.problems)
     is_api_reachable = LOAD_BALANCER not in report.paused and not set(spec.api_names) <= set(report.paused)
     if is_api_reachable:
         report.nodes = await _nodes(provider, report)

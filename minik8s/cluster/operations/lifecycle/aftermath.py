@@ -75,13 +75,13 @@ def recover(start: Start, error: BaseException) -> str:
         startup.progress.note("interrupted: taking down what was started")
     down.abort_start(startup.home, startup.progress, discard=fate is not Fate.STOP, purge=fate is Fate.PURGE)
     if fate is Fate.STOP and startup.launched and isinstance(error, ClusterError):
-        return f"the started processes were stopped; data and logs are kept in {provider.data_place}"
+        return f"the started processes were stopped; data and logs are kept in {provider.advice.data_place}"
     return ""
 
 
 def _repair_advice(provider: Diagnosis, *, was_running: bool) -> str:
     """Say how to repair a cluster that must run for that; empty for any other."""
-    advice = provider.repair_advice().strip()
+    advice = provider.advice.repair_advice().strip()
     if advice or was_running or not startwatch.is_repairable(provider):
         return advice
     return f"the cluster keeps running, so that you can repair it; then run: {provider.start_command}"

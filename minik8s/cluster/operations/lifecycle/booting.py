@@ -35,7 +35,7 @@ def prepare(
     Before that, have the boot unit of an earlier release retry. A ``dry_run`` lists that, and waits for nothing.
     """
     spec = Spec.load(home)
-    if not provider_for(home, spec).is_beside_data:  # its containers have their engine's clock and network
+    if not provider_for(home, spec).data.is_beside_data:  # its containers have their engine's clock and network
         return
     try:
         site.run(migrating.phases(Stage.BOOT, home, spec, progress), home, progress, dry_run=dry_run)

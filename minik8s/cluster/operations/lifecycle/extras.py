@@ -26,7 +26,7 @@ def repairs(start: Start) -> list[Phase]:
             # In a fork: a new supervisor must inherit the machine's network from this process.
             end = partial(rootless.in_host, end)
         return [Phase("end-faults", "end any pause and partition", end, undo=Undo.NOT_JOURNALLED)]
-    has_data_here = startup.stored and isinstance(startup.spec.role, Creator) and start.diagnosis.is_beside_data
+    has_data_here = startup.stored and isinstance(startup.spec.role, Creator) and start.diagnosis.data.is_beside_data
     if has_data_here and not datadirs.are_in_place(startup.home, startup.spec):
         prepare = partial(repair.prepare, startup.home, startup.spec, startup.progress)
         return [Phase("store", "put the store's missing or restored data in place", prepare, undo=Undo.NOT_JOURNALLED)]

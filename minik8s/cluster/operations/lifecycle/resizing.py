@@ -16,7 +16,7 @@ from minik8s.cluster.operations.workflow import baselines, runner
 from minik8s.cluster.operations.workflow.journal import Journal
 from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import Components
+from minik8s.cluster.providers.interface import Diagnosis
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
@@ -52,7 +52,9 @@ def add(home: Home, progress: Progress, *, dry_run: bool = False) -> list[str]:
                 _ask(membership.delete_node(home, node))
 
         description = "start one more node, and wait until it is Ready"
-        phases = [Phase("add", description, resume if new else start, check=provider.require_resizable, undo=undo)]
+        phases = [
+            Phase("add", description, resume if new else start, check=provider.nodes.require_resizable, undo=undo)
+        ]
         runner.run(phases, journal, progress, dry_run=dry_run)
         return [] if dry_run else new
 
@@ -72,14 +74,14 @@ def remove(
             case JoinedControlPlane():
                 provider.require_running()
             case _:
-                provider.require_resizable()
+                provider.nodes.require_resizable()
         journal = Journal(home, f"node-remove-{node}", shlex.join(command))
         removed: list[str] = []
 
         def unregister() -> None:
             removed.extend(_ask(membership.delete_node(home, node)) or [f"machine {node}"])
 
-        teardown = Phase("remove", f"stop {node}, and delete its data", lambda: provider.remove_node(node))
+        teardown = Phase("remove", f"stop {node}, and delete its data", lambda: provider.nodes.remove_node(node))
         if "schedulable" in journal.facts and node not in provider.spec.node_names:  # an earlier attempt drained it
             local = [teardown]
         elif _ask(membership.is_unreachable_remote(home, node, may_be_gone=bool(journal.facts))):
@@ -93,7 +95,7 @@ def remove(
 
 
 def _draining(
-    cluster: Components, journal: Journal, node: str, drain: Callable[[], None], progress: Progress, *, force: bool
+    cluster: Diagnosis, journal: Journal, node: str, drain: Callable[[], None], progress: Progress, *, force: bool
 ) -> list[Phase]:
     """Return the phases that move a node's pods away. They are verified while the node can still take them back."""
     home = journal.home

@@ -99,7 +99,7 @@ def record(saved: Mapping[str, bytes], spec: Spec, home: Home, keys: Collection[
 def record_from_volume(home: Home, progress: Progress) -> None:
     """Give ``up`` the record that a restore beside the cluster's volumes has left, if ``up`` starts this cluster."""
     record = home.unverified_restore
-    if not provider_of(home).take_file(record, record):
+    if not provider_of(home).data.take_file(record, record):
         progress.note("the restored workloads are not verified: once the cluster has started, run mk8s why")
 
 
@@ -113,7 +113,7 @@ def verify_pending(home: Home, progress: Progress) -> Phase:
         verify.recheck(home, progress)  # a cluster without a directory has these in another file
         with tempfile.TemporaryDirectory() as scratch:
             file = Path(scratch, "record")
-            if provider_of(home).take_file(home.unverified_restore, file):
+            if provider_of(home).data.take_file(home.unverified_restore, file):
                 try:
                     verify_recorded(home, progress, file)
                 finally:

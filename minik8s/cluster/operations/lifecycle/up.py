@@ -116,7 +116,7 @@ def _guarded_launch(start: Start) -> list[Phase]:
 def add_node(home: Home, progress: Progress) -> str:
     """Add a node on this machine to a running cluster, wait until it is Ready, and return its name."""
     provider = registry.provider_of(home)
-    provider.require_resizable()
+    provider.nodes.require_resizable()
     before = provider.spec.node_names
     result = resume(UpOptions(home.name, nodes=len(before) + 1), home, progress)
     [new] = set(result.spec.node_names) - set(before)

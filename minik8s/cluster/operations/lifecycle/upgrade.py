@@ -24,7 +24,7 @@ from minik8s.cluster.operations.workflow.journal import UPGRADE, Journal
 from minik8s.cluster.operations.workflow.runner import Phase, Step
 from minik8s.cluster.processes import boot
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import Data, Handle, Lifecycle
+from minik8s.cluster.providers.interface import Diagnosis, Handle, Lifecycle
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import disk, failure, pidfile
 from minik8s.cluster.state.home import Home
@@ -89,10 +89,10 @@ def _preparation(provider: Lifecycle, journal: Journal, progress: Progress) -> P
     return Phase("supervisor", "replace the supervisor", run, check=check)
 
 
-def _follow_ups(provider: Data, progress: Progress) -> Iterator[Phase]:
+def _follow_ups(provider: Diagnosis, progress: Progress) -> Iterator[Phase]:
     home = provider.home
     spec = provider.spec
-    if provider.is_beside_data:
+    if provider.data.is_beside_data:
         # After the kubelets, which mount the layers' new place on nodes that have their own file system.
         for phase in migrating.phases(Stage.FILES, home, spec, progress):
             yield replace(phase, run=partial(_in_user_namespace, home, spec, phase.run))

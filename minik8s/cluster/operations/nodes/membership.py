@@ -44,19 +44,19 @@ def scale_up(spec: Spec, count: int) -> tuple[int, ClusterConfig]:
 def running(home: Home) -> Spec:
     """Return the spec of a cluster whose supervisor runs on this host, which created it. Raises ClusterError."""
     provider = provider_of(home)
-    provider.require_joinable()
+    provider.nodes.require_joinable()
     return provider.spec
 
 
 def enter(home: Home, node: str, command: list[str]) -> int:
-    """Run a command or a shell on a node, as :meth:`Provider.enter` does."""
+    """Run a command or a shell on a node, as :meth:`Nodes.enter` does."""
     provider = provider_of(home)
     if node not in provider.spec.node_names:
         known = ", ".join(provider.spec.node_names) or "none at all"
         raise ClusterError(f"cluster {home.name} has no node {node} on this machine, but {known}")
     if not provider.is_running():
         raise ClusterError(f"cluster {home.name} does not run: {provider.start_command}")
-    return provider.enter(node, command)
+    return provider.nodes.enter(node, command)
 
 
 async def is_unreachable_remote(home: Home, node: str, *, may_be_gone: bool = False) -> bool:
@@ -75,7 +75,7 @@ async def is_unreachable_remote(home: Home, node: str, *, may_be_gone: bool = Fa
     if node in provider.spec.node_names and isinstance(provider.spec.role, Joined):
         raise ClusterError(f"{node} is this machine: mk8s down --name {home.name} --leave takes it out of the cluster")
     if node in provider.spec.node_names:
-        provider.require_removable(node)
+        provider.nodes.require_removable(node)
         return False
     async with _admin(home) as client:
         plane = await _other_control_plane(client, provider.spec, node)
@@ -112,16 +112,16 @@ def remove(home: Home, node: str) -> None:
     """Remove a drained local node: its processes, containers, network, directory and credentials."""
     with home.locked(lambda: None):
         provider = provider_of(home)
-        provider.require_resizable()
-        provider.require_removable(node)
-        provider.remove_node(node)
+        provider.nodes.require_resizable()
+        provider.nodes.require_removable(node)
+        provider.nodes.remove_node(node)
 
 
 def reboot(home: Home, node: str) -> None:
     """Simulate a node's power cycle: kill its processes and containers, and let them be restarted."""
     provider = provider_of(home)
-    provider.require_resizable()
-    provider.reboot(node)
+    provider.nodes.require_resizable()
+    provider.faults.reboot(node)
 
 
 async def delete_node(home: Home, node: str) -> list[str]:

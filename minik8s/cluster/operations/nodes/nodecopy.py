@@ -19,4 +19,4 @@ def copy(home: Home, source: str, node: str, destination: str) -> int:
     destination = "/" + destination.lstrip("/")
     if os.path.basename(source.rstrip("/")) == "..":
         source = os.path.realpath(source)
-    return provider.copy_to_node(source, node, destination)
+    return provider.nodes.copy_to_node(source, node, destination)

@@ -39,7 +39,7 @@ def _loss_of(pod: Object) -> str:
 
 def _directories(home: Home, node: str, pods: list[Object], volumes: list[Object]) -> Iterator[Path]:
     """Yield the node's directories with files that pods or the user wrote, also those that no object names any more."""
-    if elsewhere := provider_of(home).usage_elsewhere():
+    if elsewhere := provider_of(home).data.usage_elsewhere():
         found = (path for use in elsewhere.uses if use.kind is usage.Kind.VOLUME for path in use.paths)
         yield from (path for path in found if path.parents[1].name == node)
         return

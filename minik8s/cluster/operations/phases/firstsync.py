@@ -13,7 +13,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import RUNNING, Components
+from minik8s.cluster.providers.interface import RUNNING, Diagnosis
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.util import wait
 
@@ -30,11 +30,11 @@ class Restarts(NamedTuple):
     excused: Collection[str] = ()
 
     @classmethod
-    def from_now(cls, cluster: Components) -> "Restarts":
-        return cls(time.time(), [name for name, state in cluster.states().items() if state != RUNNING])
+    def from_now(cls, cluster: Diagnosis) -> "Restarts":
+        return cls(time.time(), [name for name, state in cluster.components.states().items() if state != RUNNING])
 
 
-async def await_components(cluster: Components, client: Client, restarts: Restarts, progress: Progress) -> None:
+async def await_components(cluster: Diagnosis, client: Client, restarts: Restarts, progress: Progress) -> None:
     """Raise ClusterError if one stays unready, and note what cannot be checked. Call in the cluster's network."""
     async with progress.spinning("waiting for the restarted components"):
         started = await _await_ready(cluster, restarts, progress)
@@ -51,13 +51,13 @@ async def await_components(cluster: Components, client: Client, restarts: Restar
                 progress.note(f"not checked whether {name} has acted: it has not renewed the Lease {lease}")
 
 
-async def _await_ready(cluster: Components, restarts: Restarts, progress: Progress) -> dict[str, float]:
+async def _await_ready(cluster: Diagnosis, restarts: Restarts, progress: Progress) -> dict[str, float]:
     """Return the Unix time at which each restarted component began. The API server's readiness covers the store."""
     ignored = {*restarts.excused, *cluster.spec.members}
     deadline = Deadline()
     async for _ in wait.AsyncAttempts(None, _POLL_INTERVAL):
         asked = time.time()
-        rows = [row for row in await cluster.health({}, []) if row.name not in ignored]
+        rows = [row for row in await cluster.components.health({}, []) if row.name not in ignored]
         restarted = [row for row in rows if row.age <= time.time() - restarts.since]
         waiting = [row for row in restarted if row.health not in ("ok", "unknown")]
         if not waiting:

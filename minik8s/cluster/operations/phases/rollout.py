@@ -11,16 +11,16 @@ from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.operations.health.readiness import MAX_RESTARTS, crash_loop
 from minik8s.cluster.operations.phases import verify
 from minik8s.cluster.operations.workflow.runner import Phase, Undo
-from minik8s.cluster.providers.interface import Components, Diagnosis, Lifecycle, Row, Startup
+from minik8s.cluster.providers.interface import Diagnosis, Lifecycle, Row, Startup
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.util import wait
 
 _POLL_SECONDS = 0.5
 
 
-def containers(components: Components, startup: Startup, names: set[str]) -> Phase:
+def containers(cluster: Diagnosis, startup: Startup, names: set[str]) -> Phase:
     """Return the phase that waits for components whose containers were replaced."""
-    run = partial(_await_healthy, components, startup, names, lambda row: True)
+    run = partial(_await_healthy, cluster, startup, names, lambda row: True)
     return Phase("containers", "wait until the new containers are healthy", run, undo=Undo.KEEP)
 
 
@@ -33,7 +33,7 @@ def pods(diagnosis: Diagnosis, lifecycle: Lifecycle, startup: Startup, changes: 
     def follows_manifest(row: Row) -> bool:
         with contextlib.suppress(OSError):  # it has just exited
             arguments = set(Path(f"/proc/{row.pid}/cmdline").read_text().split("\0"))
-            differing = arguments ^ set(diagnosis.editable_flags(row.name))
+            differing = arguments ^ set(diagnosis.advice.editable_flags(row.name))
             changed = {flag.partition("=")[0] for flag in changes.get(row.name, ())}  # a file has another path there
             return changed.isdisjoint(flag.partition("=")[0] for flag in differing)
         return False
@@ -50,14 +50,12 @@ def pods(diagnosis: Diagnosis, lifecycle: Lifecycle, startup: Startup, changes: 
     return Phase("pods", "wait until the components' pods run with the new flags", run, undo=Undo.KEEP)
 
 
-def _await_healthy(
-    components: Components, startup: Startup, names: set[str], is_new: Callable[[Row], bool]
-) -> list[Row]:
+def _await_healthy(cluster: Diagnosis, startup: Startup, names: set[str], is_new: Callable[[Row], bool]) -> list[Row]:
     deadline = Deadline(startup.options.timeout)
     supervised = {process.name for process in startup.plan.processes}
     restarts: dict[str, int] = {}
     for _ in wait.attempts(None, _POLL_SECONDS):
-        rows = asyncio.run(components.health({}, []))
+        rows = asyncio.run(cluster.components.health({}, []))
         waiting = [row.name for row in rows if row.name in names and not (row.health == "ok" and is_new(row))]
         if not waiting:
             return rows

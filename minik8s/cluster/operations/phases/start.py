@@ -92,7 +92,7 @@ class Start:
 
     def _begin(self, first_step: Step) -> None:
         """Note what the wait will compare with, and run the first step."""
-        self._starts_before = self.diagnosis.start_counts() if self.startup.stored else {}
+        self._starts_before = self.diagnosis.components.start_counts() if self.startup.stored else {}
         self._started_watch = None
         self._began = time.time()
         first_step()

@@ -23,7 +23,7 @@ from minik8s.cluster.operations.workflow.baselines import WORKLOADS, Baseline
 from minik8s.cluster.operations.workflow.journal import Journal
 from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import Components, Handle
+from minik8s.cluster.providers.interface import Diagnosis, Handle
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, TransportError
@@ -135,7 +135,7 @@ def probe_nodes(home: Home, progress: Progress) -> None:
 
 
 def record(
-    cluster: Components,
+    cluster: Diagnosis,
     journal: Journal,
     fact: str,
     describe: Callable[[list[Object], list[Object]], Baseline],
@@ -161,7 +161,7 @@ def record(
 
 
 def await_return(
-    cluster: Components,
+    cluster: Diagnosis,
     before: Baseline,
     progress: Progress,
     *,

@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection
 from minik8s.cluster.operations.probe import steps
 from minik8s.cluster.operations.probe.results import Failed, Outcome, Report, Result, Skipped
 from minik8s.cluster.operations.probe.session import REQUEST_ERRORS, Session, describe
-from minik8s.cluster.providers.interface import RUNNING, Components
+from minik8s.cluster.providers.interface import RUNNING, Diagnosis
 from minik8s.kubeclient import Client, Config
 from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 
@@ -25,7 +25,7 @@ _TIMEOUT = 30.0
 
 
 def run(
-    provider: Components,
+    provider: Diagnosis,
     *,
     timeout: float = _TIMEOUT,
     nodes: Collection[str] | None = None,
@@ -43,7 +43,7 @@ def run(
 
 
 async def run_async(
-    provider: Components,
+    provider: Diagnosis,
     *,
     timeout: float = _TIMEOUT,
     nodes: Collection[str] | None = None,
@@ -84,5 +84,7 @@ async def _attempt(step: steps.Step, session: Session, report: Report) -> Result
     except Skipped as reason:
         return Result(step.name, Outcome.SKIPPED, str(reason))
     except (Failed, *REQUEST_ERRORS) as error:
-        stopped = [f"{name} is {state}" for name, state in session.provider.states().items() if state != RUNNING]
+        stopped = [
+            f"{name} is {state}" for name, state in session.provider.components.states().items() if state != RUNNING
+        ]
         return Result(step.name, Outcome.FAILED, "\n".join([describe(error), *stopped]))

@@ -12,7 +12,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cluster.operations.probe import objects
 from minik8s.cluster.operations.probe.objects import Server
 from minik8s.cluster.operations.probe.results import Failed, Pending, Skipped
-from minik8s.cluster.providers.interface import Components
+from minik8s.cluster.providers.interface import Diagnosis
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError, streams
 from minik8s.util import wait
 
@@ -43,7 +43,7 @@ class Session:
 
     def __init__(
         self,
-        provider: Components,
+        provider: Diagnosis,
         client: Client,
         timeout: float,
         nodes: Collection[str] | None,

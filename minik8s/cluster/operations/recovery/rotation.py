@@ -27,7 +27,7 @@ from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.planning import apibalancer, machine
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
-from minik8s.cluster.providers.interface import Data, Handle
+from minik8s.cluster.providers.interface import Diagnosis, Handle
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
@@ -64,7 +64,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
     spec = provider.spec
     if isinstance(spec.role, Worker):
         raise ClusterError("this machine is a worker: run this command on a control plane")
-    if not provider.is_beside_data:
+    if not provider.data.is_beside_data:
         provider.require_restartable(_COMMAND)
         restart = [
             Phase("stop", _STOP, partial(_stop_containers, provider, progress)),
@@ -82,7 +82,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
         ]
     if spec.role.store_address or storepeers.load(home).others:
         restart.insert(0, _parting_phase(provider))
-    resumes_without_up = not (provider.is_beside_data or provider.is_running())
+    resumes_without_up = not (provider.data.is_beside_data or provider.is_running())
     return [
         *restart,
         Phase("tokens", "have the remaining tokens signed again", lambda: asyncio.run(_reissue_tokens(home))),
@@ -92,7 +92,7 @@ def _phases(journal: Journal, progress: Progress, others: list[str]) -> list[Pha
             lambda: others.extend(asyncio.run(_other_machines(home, spec))),
             undo=Undo.NOT_JOURNALLED,
         ),
-        verify.workloads(journal, progress, warns=not (provider.is_beside_data or resumes_without_up)),
+        verify.workloads(journal, progress, warns=not (provider.data.is_beside_data or resumes_without_up)),
         verify.traffic(journal, progress),
         *([restored.verify_pending(home, progress)] if resumes_without_up else []),
     ]
@@ -136,8 +136,8 @@ def _stop_containers(provider: Handle, progress: Progress) -> None:
     down.down(provider.home.name, progress)
 
 
-def _replace_beside_data(provider: Data) -> None:
-    if provider.run_beside_data(["rotate-ca", f"--name={provider.home.name}"]):
+def _replace_beside_data(provider: Diagnosis) -> None:
+    if provider.data.run_beside_data(["rotate-ca", f"--name={provider.home.name}"]):
         raise ClusterError("the cluster is stopped, and may still have its old keys")
 
 

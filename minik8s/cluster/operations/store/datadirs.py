@@ -82,7 +82,7 @@ def directory_of(home: Home, member: str) -> Path:
 
 def peer_urls(home: Home, spec: Spec) -> dict[str, str]:
     """Return the members' peer URLs, by the names that they have in the store."""
-    return {member.name: member.peer_url for member in provider_for(home, spec).members().values()}
+    return {member.name: member.peer_url for member in provider_for(home, spec).data.members().values()}
 
 
 def _directories(home: Home) -> dict[str, Path]:

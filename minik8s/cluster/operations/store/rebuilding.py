@@ -64,7 +64,7 @@ def rebuild_from(
 def stopped(home: Home) -> Iterator[bool]:
     """Keep the members stopped during the block, and yield whether the cluster is running. Its pods keep running."""
     members = list(store_members(home))
-    with provider_of(home).stopped(members) as is_running:
+    with provider_of(home).components.stopped(members) as is_running:
         yield is_running
     if not is_running:
         return

@@ -153,7 +153,7 @@ async def _read_live(home: Home, member: str, *, serializable: bool = True) -> d
 
 
 def _is_alive(home: Home, member: str) -> bool:
-    return provider_of(home).states().get(member, DOWN) != DOWN
+    return provider_of(home).components.states().get(member, DOWN) != DOWN
 
 
 def corrupt_keys(values: Mapping[str, bytes]) -> set[str]:
@@ -331,7 +331,8 @@ def _replace_through(home: Home, spec: Spec, live: storepeers.View, member: str,
             asyncio.run(rejoin.require_silent(home, former))
             asyncio.run(store.expel(home, live.url, former["ID"]))
     identity = asyncio.run(store.replace(home, live.url, peer_url, as_learner=True))
-    with provider_of(home).stopped([member, "keeper"]) as is_running:  # at its start, the keeper lists this machine
+    # At its start, the keeper lists this machine.
+    with provider_of(home).components.stopped([member, "keeper"]) as is_running:
         aside = datadirs.reset_member(home, member, identity)
         record = storepeers.record_of(live, list(store_members(home)))
         record.own[member] = str(identity["member"])

@@ -57,12 +57,12 @@ def compact(home: Home, progress: Progress) -> None:
     Raises ClusterError if the objects alone exceed the quota, or the disk is full even without the members' ballast.
     """
     provider = provider_of(home)
-    if not provider.members():
+    if not provider.data.members():
         raise ClusterError(
             "this machine has no store member: run this where one is, or use etcdctl on an external etcd"
         )
     provider.require_running()
-    directories = [member.directory for member in provider.members().values()]
+    directories = [member.directory for member in provider.data.members().values()]
     is_short = any(diskspace.shortage(directory, 0) for directory in directories)
     for directory in directories:
         ballast.release(directory)

@@ -87,7 +87,7 @@ class ProjectRestore(Restore):
         spec = self._provider.spec
         if not self._project.containers():
             if self.new_cluster or self._nodes != ["node-1", "node-2"]:
-                self._provider.set_nodes(self._nodes)
+                self._provider.nodes.set_nodes(self._nodes)
             self._project.compose("create")
             spec = registry.provider_of(self._home).spec
         keeps_admin = self._project.is_inside and not self._project.is_one_off
@@ -156,8 +156,8 @@ class ProjectVolumes(Volumes):
         return has_store or any(os.listdir(self._home.node(node)) for node in self._spec.node_names)
 
     def release(self) -> None:
-        provider = ComposeProvider(self._home, self._spec)
-        provider.stop([name for name in provider.states() if name != "admin" or _KEEP_ADMIN not in os.environ])
+        stack = ComposeProvider(self._home, self._spec).stack
+        stack.stop([name for name in stack.states() if name != "admin" or _KEEP_ADMIN not in os.environ])
 
     def move_in(self, staged: Home, aside: Path) -> str:
         toolbox.copy_authorities(toolbox.PKI, aside / "pki")

@@ -22,7 +22,7 @@ def _without_lockouts(monkeypatch):
 
 
 def watch(starts, state, health, starts_before=0, flags=()):
-    provider = Mock(
+    parts = Mock(
         start_counts=lambda: {NAME: starts},
         states=lambda: {NAME: state},
         health=AsyncMock(return_value=[Row(NAME, 1, "", health, 0, starts, 0.0)]),
@@ -31,6 +31,7 @@ def watch(starts, state, health, starts_before=0, flags=()):
         logged=lambda: [NAME],
         log=lambda _, tail: [CAUSE.encode()],
     )
+    provider = Mock(components=parts, advice=parts, logs=parts)
     return StartWatch(provider, Progress(quiet=True), {NAME: starts_before})
 
 

@@ -65,5 +65,5 @@ def test_pods_count_if_a_plain_drain_refuses_them(home, evicted, expected):
 def test_under_compose_the_nodes_volumes_in_the_engine_count(home, monkeypatch):
     uses = [Use(Kind.VOLUME, [Path(f"/pods/{node}/local-volumes/pvc-1")], "node-2") for node in ("node-2", "gone")]
     usage = Usage("", Room(0, 0, 0, 0), [*uses, Use(Kind.LOGS, [Path("/pods/node-2/logs")], "node-2")])
-    monkeypatch.setattr(nodedata, "provider_of", lambda home: Mock(usage_elsewhere=lambda: usage))
+    monkeypatch.setattr(nodedata, "provider_of", lambda home: Mock(data=Mock(usage_elsewhere=lambda: usage)))
     assert nodedata.losses(home, "node-2", [], []) == ["the files in /pods/node-2/local-volumes/pvc-1"]

@@ -14,7 +14,7 @@ from tests.kubelet.images.sharing import own_disk
 @pytest.mark.root
 def test_a_full_disk_is_named_before_anything_is_written(tmp_path, monkeypatch):
     members = {"etcd-0": SimpleNamespace(directory=tmp_path / "etcd")}
-    provider = SimpleNamespace(members=lambda: members, require_running=lambda: None)
+    provider = SimpleNamespace(data=SimpleNamespace(members=lambda: members), require_running=lambda: None)
     monkeypatch.setattr(storespace, "provider_of", lambda _: provider)
     monkeypatch.setattr(storespace, "_compact", lambda *_: pytest.fail("the store was asked to write"))
     with own_disk(tmp_path / "etcd", "2m"):

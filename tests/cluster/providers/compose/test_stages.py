@@ -9,8 +9,7 @@ from docker.errors import NotFound
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import up
 from minik8s.cluster.planning.options import UpOptions
-from minik8s.cluster.providers.compose import project
-from minik8s.cluster.providers.compose.parts import stages
+from minik8s.cluster.providers.compose import project, start
 from minik8s.cluster.providers.compose.project import Project
 
 EARLIER = {"Status": "exited", "ExitCode": 0, "StartedAt": "earlier"}
@@ -27,13 +26,13 @@ def api(monkeypatch):
     engine = MagicMock()
     monkeypatch.setattr(Project, "engine", engine)
     monkeypatch.setattr(project, "compose_command", lambda: ("sh", "-c", SCRIPT, "compose"))
-    monkeypatch.setattr(stages, "_POLL_SECONDS", 0.01)
+    monkeypatch.setattr(start, "_STAGE_POLL_SECONDS", 0.01)
     return engine.return_value.__enter__.return_value
 
 
 @pytest.fixture
 def command(api, tmp_path):
-    command = stages.ComposeUp(Project("unix:///none", tmp_path, {"COMPOSE_PROJECT_NAME": "demo"}))
+    command = start.ComposeUp(Project("unix:///none", tmp_path, {"COMPOSE_PROJECT_NAME": "demo"}))
     yield command
     command.close()
 

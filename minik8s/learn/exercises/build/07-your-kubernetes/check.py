@@ -8,7 +8,7 @@ from minik8s.learn.lab import Lab, Unmet
 
 
 async def _ask_for_leader(lab: Lab) -> str:
-    for member in provider_of(lab.home).members():
+    for member in provider_of(lab.home).data.members():
         async with snapshots.store(lab.home, member) as store:
             status = await store.json("POST", "/v3/maintenance/status", body={})
         if status.get("leader") == status["header"]["member_id"]:

@@ -1,1 +1,0 @@
-"""The parts of :class:`ComposeProvider`, one for each job. :mod:`.handle` has what they share."""
