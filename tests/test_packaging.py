@@ -116,7 +116,7 @@ def test_the_repository_has_no_symbolic_links():
 def test_the_wheel_has_what_compose_needs_to_build_its_image(wheel: Path, tmp_path: Path) -> None:
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(tmp_path)
-    script = "from minik8s.cluster.providers.compose import _files; print(_files.ROOT, *_files.build_context())"
+    script = "from minik8s.cluster.providers.compose import files; print(files.ROOT, *files.build_context())"
     root, *names = subprocess.check_output([sys.executable, "-c", script], cwd=tmp_path, text=True).split()
     assert Path(root) == tmp_path
     assert {"Dockerfile", "setup.py", "dependencies.lock", "cli/__main__.py", "minik8s/installer/lock.py"} <= {*names}

@@ -41,10 +41,10 @@ _CACHE = Path("/var/cache/mk8s/compose")
 _IMAGE_SCRIPT = """
 import pathlib, sys
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.compose import _files, _project
+from minik8s.cluster.providers.compose import files, project
 for host in sys.argv[1:]:
-    _files.ensure_image(_project.Project(host, pathlib.Path(), {}), Progress(quiet=True))
-print(_files.image_name())
+    files.ensure_image(project.Project(host, pathlib.Path(), {}), Progress(quiet=True))
+print(files.image_name())
 """
 
 
