@@ -3,6 +3,7 @@
 import itertools
 import re
 import shlex
+from functools import partial
 from typing import Any
 
 import orjson
@@ -12,6 +13,7 @@ from minik8s.cluster.planning.compose import component_of, services_of
 from minik8s.cluster.planning.flagfiles import ENCRYPTION
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.compose import skew
 from minik8s.cluster.providers.compose.project import Project
 from minik8s.cluster.providers.orchestration import Edits
 
@@ -37,6 +39,11 @@ def _encryption_files(command: list[str]) -> list[str]:
         if flag == ENCRYPTION:
             files.append(value if equals else following)
     return files
+
+
+def _validating(word: str, module: str) -> str:
+    """Return a word of a command, with the component's ``module`` in the place of the component."""
+    return _COMPONENT.sub(lambda found: f"{found[1] or MODULES['kubelet']}.{module}", word)
 
 
 class CommandEdits(Edits):
@@ -83,15 +90,18 @@ class CommandEdits(Edits):
     def validate(self) -> None:
         """Have each component check its command in a container with the service's image, volumes and variables."""
         for name, command in self._edited.items():
-            words = [_COMPONENT.sub(lambda found: f"{found[1] or MODULES['kubelet']}.validate", w) for w in command]
-            if words == command:  # the user runs another program
+            if not any(map(_COMPONENT.search, command)):  # the user runs another program
                 continue
-            override = f"services: {{{name}: {{command: {orjson.dumps(words).decode()}, {_WITHOUT_NETWORK}}}}}"
             try:
-                self._project.compose("run", "--rm", "--no-deps", "-T", name, override=override)
+                module = skew.programs(partial(self._run_once, name, quiet=True))[skew.VALIDATE]
+                self._run_once(name, *(_validating(word, module) for word in command))
             except ClusterError as error:
                 reason = str(error).strip().splitlines()[-1].rpartition(": error: ")[2]
                 raise ClusterError(f"{name} could not start with these flags, so it keeps its own: {reason}") from None
+
+    def _run_once(self, service: str, *command: str, quiet: bool = False) -> bytes:
+        override = f"services: {{{service}: {{command: {orjson.dumps(command).decode()}, {_WITHOUT_NETWORK}}}}}"
+        return self._project.compose("run", "--rm", "--no-deps", "-T", service, override=override, quiet=quiet)
 
     def apply(self) -> None:
         self._recreate(list(self._edited))
