@@ -11,7 +11,7 @@ from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.planning import addonpods
 from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.kubeadm import manifests
+from minik8s.cluster.providers.kubeadm import manifests, programs
 from minik8s.cluster.providers.kubeadm.manifests import NAMESPACE, PROVISIONER, STORAGE_NAMESPACE, PodBuilder
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -23,6 +23,7 @@ from minik8s.util import wait
 #: How long a start may stall before it names the missing pods in a log, too.
 _QUIET_SECONDS = 5.0
 _CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
+_FORMER_CLUSTER_DNS = "minik8s.proxy._clusterdns"  # stored by <= 0.7.0
 
 
 class Addons:
@@ -114,6 +115,7 @@ async def install(objects: list[Object], client: Client, progress: Progress) -> 
         except ApiError as error:
             title = f"{obj['kind']} {name}"
             if error.conflict:
+                await _follow_renamed_program(resource, obj)
                 progress.note(f"{title} has your changes and is kept; to reset it, delete it and run up again")
             elif await _exists(resource, name, namespace):
                 refusals.setdefault(error.message, []).append(title)
@@ -121,6 +123,22 @@ async def install(objects: list[Object], client: Client, progress: Progress) -> 
                 raise ClusterError(f"cannot create {title}: {error}") from None
     for refusal, titles in refusals.items():
         progress.note(f"not applied, and kept unchanged: {', '.join(titles)}; {refusal}")
+
+
+async def _follow_renamed_program(resource: ResourceClient, obj: Object) -> None:
+    """Give DNS its module's present name, in a Deployment that is otherwise kept as the administrator left it."""
+    if obj["kind"] != "Deployment":
+        return
+    name = meta.name(obj)
+    namespace = meta.namespace(obj)
+    containers = (await resource.get(name, namespace))["spec"]["template"]["spec"]["containers"]
+    for container in containers:
+        command = container.get("command", [])
+        renamed = [word.replace(f"-m {_FORMER_CLUSTER_DNS} ", f"-m {programs.CLUSTER_DNS} ") for word in command]
+        if renamed != command:
+            pod = {"containers": [{"name": container["name"], "command": renamed}]}
+            patch = {"spec": {"template": {"spec": pod}}}
+            await resource.patch(name, patch, namespace, content_type="application/strategic-merge-patch+json")
 
 
 async def _exists(resource: ResourceClient, name: str, namespace: str | None) -> bool:

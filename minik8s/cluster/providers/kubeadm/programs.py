@@ -6,10 +6,12 @@ that one hostPath, and its manifest stays valid when the installation moves.
 """
 
 import os
+import re
 import shutil
 import sys
 import sysconfig
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from minik8s.cluster.host import filesystem
@@ -20,8 +22,9 @@ from minik8s.util.host import installation as own
 
 DIRECTORY = "/opt/minik8s"
 _PYTHON = f"{DIRECTORY}/python"
+CLUSTER_DNS = "minik8s.proxy.clusterdns"
 _MODULES = {
-    "cluster-dns": "minik8s.proxy.clusterdns",
+    "cluster-dns": CLUSTER_DNS,
     "etcd": "minik8s.cluster.providers.kubeadm.etcd",
     "kube-apiserver": "minik8s.apiserver",
     "kube-controller-manager": "minik8s.controllers",
@@ -32,6 +35,7 @@ _MODULES = {
     "mk8s": "minik8s.cli",
 }
 _AFTER_API = "minik8s.cluster.providers.kubeadm.afterapi"
+_MODULE = re.compile(r" -m (\S+)")
 _TOOLS = ("crictl", "etcdctl", "etcdutl", "kubectl")
 
 
@@ -94,6 +98,19 @@ def wrappers() -> list[str]:
         if is_script or name not in Path(tool).resolve().name:
             wrapped.append(tool)
     return wrapped
+
+
+def reinstall(installation: Installation, namespace: str) -> None:
+    """Install the programs on a running node. Its processes and containers keep those with which they started."""
+    sources = [mount.source for mount in installation.mounts]
+    filesystem.refurnish(namespace, sources, partial(install, installation))
+
+
+def are_stale() -> bool:
+    """On a node, return whether a script runs a module by a name that it has only in another release."""
+    current = {*_MODULES.values(), _AFTER_API}
+    scripts = (Path(DIRECTORY, "bin", name) for name in _MODULES)
+    return any(not current.issuperset(_MODULE.findall(script.read_text())) for script in scripts if script.is_file())
 
 
 def install(installation: Installation) -> None:

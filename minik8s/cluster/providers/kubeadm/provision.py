@@ -28,8 +28,11 @@ from minik8s.images import layout
 from minik8s.util.host import statefile, userfile
 
 
-def provision(spec: Spec, home: Home, progress: Progress) -> None:
-    """Prepare every node for its kubelet, and undo ``service kubelet stop``. Call once the credentials exist."""
+def provision(spec: Spec, home: Home, progress: Progress, *, restarts_kubelets: bool) -> None:
+    """Prepare every node for its kubelet, and undo ``service kubelet stop``. Call once the credentials exist.
+
+    If it ``restarts_kubelets``, a running one reads its changed settings now, and otherwise at its next start.
+    """
     flags = plan.flags(spec, home)
     if "nameserver" not in nodefiles.resolv_conf():
         progress.note("this machine has no resolver outside its loopback: nodes and pods resolve only cluster names")
@@ -41,6 +44,8 @@ def provision(spec: Spec, home: Home, progress: Progress) -> None:
         try:
             if not filesystem.is_mounted(namespace, directory):
                 _mount(spec, home, node, _extra_mounts(flags[f"kubelet-{node}"]))
+            elif filesystem.inside(namespace, programs.are_stale):  # before a new manifest restarts a pod
+                programs.reinstall(programs.find(spec), namespace)
             if node == plan.control_plane(spec):
                 _copy_flag_files(spec, namespace)
             written = _write_files(spec, home, node, flags, progress)
@@ -49,7 +54,7 @@ def provision(spec: Spec, home: Home, progress: Progress) -> None:
         except OSError as error:
             raise ClusterError(f"cannot set up the files of {node} in {directory}: {error}") from None
         kubelet = pidfile.running(home, f"kubelet-{node}")
-        if kubelet and written & {nodefiles.KUBELET_CONFIG, nodefiles.KUBELET_FLAGS}:
+        if kubelet and restarts_kubelets and written & {nodefiles.KUBELET_CONFIG, nodefiles.KUBELET_FLAGS}:
             kubelet.kill(signal.SIGTERM)  # the supervisor starts it again
             pidfile.await_exit({node: kubelet}, pidfile.KILL_TIMEOUT)
 
