@@ -28,7 +28,6 @@ from minik8s.cluster.processes import control, environment
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.ownership import stranger_at
 from minik8s.cluster.state import disk, selection
-from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
@@ -102,7 +101,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
     from minik8s.cluster.operations.lifecycle.up import UpOptions
 
     etcd = options.etcd
-    config = ClusterConfig()
+    config = up_config.settings(options)
     if isinstance(etcd, str):
         files = {"ca": options.etcd_cafile, "cert": options.etcd_certfile, "key": options.etcd_keyfile}
         paths = {f"etcd_{kind}file": os.path.abspath(file) for kind, file in files.items() if file}
@@ -137,7 +136,7 @@ def interrupt(*_: object) -> NoReturn:
 def _up(options: UpFlags) -> int:
     """Start the cluster, apply the manifests of ``-f``, and print what to do next."""
     progress = Progress()
-    start = up_config.read(options)
+    file = up_config.read(options)
     if (home := Home(options.name)).exists():
         from minik8s.cluster.operations.lifecycle import booting  # a new cluster does not need this import
 
@@ -149,8 +148,10 @@ def _up(options: UpFlags) -> int:
     if joined_node.has_joined(Home(options.name)) and not up_config.changes_cluster_settings(options):
         return joined_node.up(options, progress)
 
+    from minik8s.cluster.operations.lifecycle import up as starting
+
     deadline = deadline_of(options)
-    result = start(up_options(options), progress)
+    result = starting.up(up_options(options), progress, file)
     if options.dry_run:
         return 0
     overlaps.report(result.spec, progress)

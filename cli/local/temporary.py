@@ -60,13 +60,13 @@ def main(argv: list[str]) -> int:
 
 def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> int:
     """Start the cluster, run the command, and remove the cluster. ``flags`` are the arguments before ``--``."""
-    start = up_config.read(options)
+    file = up_config.read(options)
     progress = Progress(sys.stderr)
     deadline = deadline_of(options)
     wanted = up_options(options)
     if options.faults is not None:
         wanted.config.fault_injection = True
-    cluster = temporary.start(wanted, progress, start)
+    cluster = temporary.start(wanted, progress, file)
     try:
         if options.filename:
             with contextlib.redirect_stdout(sys.stderr):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from minik8s.cli.flags import OptionalFlags
@@ -16,32 +15,35 @@ from minik8s.cluster.state.variants import Compose
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ClusterFlags
-    from minik8s.cluster.operations.lifecycle.up import Result, UpOptions
+    from minik8s.cluster.operations.lifecycle.up import Result
+    from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
     from minik8s.cluster.progress import Progress
     from minik8s.cluster.state.home import Home
 
 
-def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
-    """Process ``--config``, ``--listen`` and ``--boot``, and return the function that starts the cluster accordingly.
+def read(options: ClusterFlags) -> ClusterConfigFile | None:
+    """Check ``--boot``, and return the file of ``--config``.
 
     The config file's cluster name and manifests are merged into ``options``. Raises ClusterError if the file or a
     flag is invalid.
     """
-    from minik8s.cluster.operations.lifecycle.up import up
-
     if options.boot:
         boot.possible()
-    start = up
+    configured = None
     if options.config is not None:
-        from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
+        from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
 
         configured = ClusterConfigFile(options.config, upstream(options), OptionalFlags(options).kubernetes_version)
         if options.name is None and configured.name:
             options.name = configured.name
         options.filename = [*configured.manifests, *options.filename]
-        start = configured.up
     if options.name is None:
         options.name = selection.for_up()
+    return configured
+
+
+def settings(options: ClusterFlags) -> ClusterConfig:
+    """Return the settings that ``--listen`` and ``--publish-services`` give."""
     config = ClusterConfig()
     if options.listen:
         config.hosts = listen.names(options.listen)
@@ -49,12 +51,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
         config.publish_services = is_published
     if is_published:
         config.machines = True  # the host agent writes the rules
-
-    def with_settings(requested: UpOptions, progress: Progress) -> Result:
-        requested.config |= config
-        return start(requested, progress)
-
-    return with_settings
+    return config
 
 
 def changes_cluster_settings(options: ClusterFlags) -> bool:

@@ -13,6 +13,7 @@ import os
 import shlex
 import sys
 from collections.abc import Callable, Generator, Iterator
+from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -285,12 +286,10 @@ class Course:
         """Run ``up``, which also ends pauses and partitions."""
         options = up.UpOptions(self.home.name, provider=self._provider or None)
         if not self.home.exists():
-            options.nodes = 2
-            options.etcd = 3
+            options = replace(options, nodes=2, etcd=3)
         if not options.provider and not self.home.exists() and placement.needs_compose(options):
-            options.provider = "compose"
-        options.parent = self._state
-        up.up(options, progress)
+            options = replace(options, provider="compose")
+        up.up(replace(options, parent=self._state), progress)
 
     def remove_cluster(self) -> bool:
         """Stop the cluster and delete its data. Return False if there was none."""

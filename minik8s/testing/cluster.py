@@ -10,6 +10,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
@@ -418,11 +419,11 @@ def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]
         names_no_nodes = options.nodes is None and options.hollow_nodes is None and not options.config.uses_hollow_nodes
         if names_no_nodes and not system.LINUX and options.provider != "compose":
             unsupported.refuse([unsupported.Unapplied(_NEEDS_LINUX)])
-            options.hollow_nodes = 1
+            options = replace(options, hollow_nodes=1)
         return temporary.start(options, progress), []
-    from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
+    from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
 
     configured = ClusterConfigFile(config, options.upstream, options.kubernetes_version)
     for note in configured.notes:
         print(f"Warning: {config}: {note}", file=sys.stderr)
-    return temporary.start(options, progress, configured.up), configured.manifests
+    return temporary.start(options, progress, configured), configured.manifests

@@ -16,7 +16,6 @@ import yaml
 from minik8s.cli.kind import action, commands
 from minik8s.cli.kind.main import main
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import launcher
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.conftest import REPOSITORY
@@ -120,11 +119,11 @@ def test_other_clusters_contexts_and_programs_are_left_alone(kind):
 def test_flags_override_the_environment_and_the_file(kind, monkeypatch, flags, variable, name, version):
     requests = []
 
-    def record(options, _):
+    def record(options, *_):
         requests.append(options)
         raise OSError("not started")
 
-    monkeypatch.setattr(launcher, "up", record)
+    monkeypatch.setattr("minik8s.cluster.operations.lifecycle.up._converge", record)
     monkeypatch.setenv("KIND_CLUSTER_NAME", variable)
     Path("c.yaml").write_text("name: file\nnodes: [{image: 'kindest/node:v1.30.2@sha256:12'}, {role: worker}]")
     kind("build node-image 1.34.3")
@@ -136,14 +135,14 @@ def test_flags_override_the_environment_and_the_file(kind, monkeypatch, flags, v
 
 @pytest.mark.parametrize("retain", [False, True])
 def test_a_failed_create_ends_by_saying_whether_the_logs_remain(kind, monkeypatch, retain):
-    def crash(options, _):
+    def crash(options, *_):
         home = Home(options.name)
         home.create()
         Spec(home.name).save(home)
         raise ClusterError("see the logs")
 
     removed = []
-    monkeypatch.setattr(launcher, "up", crash)
+    monkeypatch.setattr("minik8s.cluster.operations.lifecycle.up._converge", crash)
     monkeypatch.setattr(
         "minik8s.cluster.operations.lifecycle.kind.down", lambda name, _, purge: removed.append((name, purge))
     )

@@ -3,8 +3,8 @@
 import pytest
 
 from minik8s.cluster import ClusterError, unsupported
-from minik8s.cluster.operations.lifecycle import desiredspec, launcher
-from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
+from minik8s.cluster.operations.lifecycle.up import desiredspec, up
+from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
@@ -104,19 +104,18 @@ def test_what_depends_on_the_stored_cluster_is_refused_before_it_starts(configur
     home = Home("shop", tmp_path)
     home.path.mkdir()
     Spec("shop").save(home)
-    monkeypatch.setattr(launcher, "up", lambda *_: pytest.fail("it started"))
+    monkeypatch.setattr("minik8s.cluster.operations.lifecycle.up._converge", lambda *_: pytest.fail("it started"))
     with pytest.raises(ClusterError, match=named):
-        configured(text).up(UpOptions("shop", parent=tmp_path), Progress(quiet=True))
+        up(UpOptions("shop", parent=tmp_path), Progress(quiet=True), configured(text))
 
 
 @pytest.mark.linux
 def test_a_plain_user_gets_a_new_docker_cluster_without_services_only_by_choice(monkeypatch):
     monkeypatch.delenv(unsupported.VARIABLE, raising=False)
     monkeypatch.setattr(desiredspec, "has_root", lambda: False)
-    monkeypatch.setattr(desiredspec.dockerhost, "resolve", lambda _: "")
 
     def runtime(stored=None):
-        return desiredspec.desired_spec("shop", UpOptions(runtime="docker"), stored, "no namespaces").runtime
+        return desiredspec.desired_spec("shop", UpOptions(runtime="docker"), stored).runtime
 
     with pytest.raises(ClusterError, match=r"no cluster DNS.*--provider compose"):
         runtime()

@@ -6,7 +6,7 @@ from pathlib import Path
 from minik8s.cluster.state.config import ClusterConfig
 
 
-@dataclass
+@dataclass(frozen=True)
 class UpOptions:
     """The options of ``mk8s up``. None keeps an existing cluster's value, or takes the default.
 

@@ -26,8 +26,10 @@ class Orchestrator(ABC):
         """Return ``stored`` with the options, or a new spec. Raises ClusterError for what it cannot run."""
 
     @abstractmethod
-    def configure(self, options: UpOptions, config: "Cluster", folder: Path, *, has_image: bool) -> list[str]:
-        """Fill ``options`` in from the cluster file in ``folder``, and return notes on what works differently.
+    def configure(
+        self, options: UpOptions, config: "Cluster", folder: Path, *, has_image: bool
+    ) -> tuple[UpOptions, list[str]]:
+        """Return ``options`` filled in from the cluster file in ``folder``, and notes on what works differently.
 
         Raises ClusterError for what it cannot run. ``has_image`` says that the user has chosen a node image.
         """

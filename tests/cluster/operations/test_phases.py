@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import extras, restarting
+from minik8s.cluster.operations.lifecycle import restarting
+from minik8s.cluster.operations.lifecycle.up import phases
 from minik8s.cluster.operations.workflow import journal, runner
 from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
@@ -112,7 +113,7 @@ def test_up_abandons_a_killed_restore_that_has_replaced_nothing(home):
     journal.Journal(home, journal.RESTORE_BACKUP, "mk8s again").begin("stop")
     [problem] = journal.unfinished(home)
     assert "keep the cluster as it is with mk8s up --name demo" in problem
-    runner.run(extras.after_restore(home, QUIET), journal.journal_of_up(home), QUIET)
+    runner.run(phases.after_restore(home, QUIET), journal.journal_of_up(home), QUIET)
     assert not journal.unfinished(home)
     assert not home.restoring.exists()
 
@@ -188,7 +189,7 @@ def test_no_other_cluster_takes_the_ports_of_one_that_an_operation_has_stopped(h
 def test_neither_up_nor_a_shared_phase_asks_which_kind_of_cluster_it_has():
     folder = Path(runner.__file__).parents[1] / "phases"
     mode_check = re.compile(r"is_control_plane\(|state\.variants import (?!Bridged\n)")
-    source = "".join(file.read_text() for file in (*folder.glob("*.py"), folder.parent / "lifecycle/up.py"))
+    source = "".join(file.read_text() for file in (*folder.glob("*.py"), folder.parent / "lifecycle/up/__init__.py"))
     assert not [match[0] for match in mode_check.finditer(source)]
 
 
@@ -196,4 +197,4 @@ def test_only_what_chooses_the_phases_of_up_takes_a_whole_provider():
     """mypy then holds each phase to the small interface that it names."""
     operations = Path(runner.__file__).parents[1]
     takers = {file.name for file in operations.rglob("*.py") if re.search(r": \W?Provider\b", file.read_text())}
-    assert takers == {"extras.py"}
+    assert takers == {"phases.py"}

@@ -6,7 +6,8 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.health import startwatch
-from minik8s.cluster.operations.lifecycle import aftermath, down
+from minik8s.cluster.operations.lifecycle import down
+from minik8s.cluster.operations.lifecycle.up import aftermath
 from minik8s.cluster.state import failure, inventory
 
 

@@ -14,7 +14,8 @@ from minik8s.cluster.certs import validity
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.migrations import Stage
 from minik8s.cluster.operations import machines, migrating
-from minik8s.cluster.operations.lifecycle import site, up
+from minik8s.cluster.operations.lifecycle import up
+from minik8s.cluster.operations.lifecycle.up import site
 from minik8s.cluster.processes import boot, control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_for

@@ -4,17 +4,19 @@ import contextlib
 import hashlib
 import os
 import re
+from dataclasses import replace
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.down import down
-from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
-from minik8s.cluster.operations.lifecycle.up import UpOptions
+from minik8s.cluster.operations.lifecycle.up import UpOptions, up
+from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
 from minik8s.cluster.planning.config import loader, settings
 from minik8s.cluster.planning.config.schema import Cluster, Node
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.state import inventory
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home, flock, root
 from minik8s.util.host import statefile
 
@@ -45,6 +47,7 @@ class KindCluster(ClusterConfigFile):
             node.role = node.role or "control-plane"
         self._version = _version([image or node.image for node in self._nodes if node.role == "control-plane"])
         self._prepare(file, config, notes, {}, self._version)
+        self._has_image = bool(self._version)
         self._folder = Path.cwd()  # kind resolves a relative hostPath from there
 
     def create(self, progress: Progress, *, provider: str = "", registry: str = "", retain: bool = False) -> Home:
@@ -55,13 +58,14 @@ class KindCluster(ClusterConfigFile):
         with flock(home.path.parent / f".{home.name}.kind.lock", lambda: None):
             if home.exists() or inventory.has_data(home):
                 raise ClusterError(f'node(s) already exist for a cluster with the name "{self.name}", in {home.path}')
-            options = UpOptions(home.name, provider=provider or None)
-            options.config.kind = {"name": self.name, "directory": home.name, "host-paths": "node"}
+            config = ClusterConfig(kind={"name": self.name, "directory": home.name, "host-paths": "node"})
+            options = UpOptions(home.name, provider=provider or None, config=config)
             try:
-                if orchestrator := placement.choose(options, None, progress):
-                    self._up_with(orchestrator, options, progress, has_image=bool(self._version))
+                if placement.choose(options, None, progress):
+                    up(replace(options, provider="compose"), progress, self)
                 else:
-                    self._up_with_supervisor(options, registry, progress)
+                    self._apply_defaults(registry)
+                    up(replace(options, kubernetes_version=self._version, system_pods=_system_pods()), progress, self)
             except BaseException as error:
                 if retain or not home.exists():
                     raise
@@ -72,7 +76,7 @@ class KindCluster(ClusterConfigFile):
                 raise
         return home
 
-    def _up_with_supervisor(self, options: UpOptions, registry: str, progress: Progress) -> None:
+    def _apply_defaults(self, registry: str) -> None:
         for node, name in zip(self._nodes, list(settings.node_names(self._nodes, self.name)), strict=True):
             node.name = name
         # kind has neither, so projects install their own.
@@ -80,9 +84,6 @@ class KindCluster(ClusterConfigFile):
             setattr(self._config.addons, addon, False)
         if registry:
             self._config.registries.append(registry)
-        options.kubernetes_version = self._version
-        options.system_pods = _system_pods()
-        self.up(options, progress)
 
 
 def _system_pods() -> str:

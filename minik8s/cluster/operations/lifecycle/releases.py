@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.release import VERSION
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import flock
@@ -53,9 +52,8 @@ def download(version: str, binaries: Iterable[str], progress: Progress) -> Path:
     return folder
 
 
-def select_control_plane(options: UpOptions, progress: Progress) -> None:
-    """Add the binaries of ``options.kubernetes_version`` to ``options.upstream``, whose own entries win."""
-    version = options.kubernetes_version
+def control_plane(version: str, progress: Progress, *, dry_run: bool) -> dict[str, str]:
+    """Download a version's control plane, and return its binaries by component. A ``dry_run`` gets none."""
     if not isinstance(version, str):
         raise ClusterError(f"kubernetes_version={version!r}: write a string, since the number 1.30 is 1.3")
     if not system.LINUX:
@@ -63,13 +61,13 @@ def select_control_plane(options: UpOptions, progress: Progress) -> None:
     minor = re.match(r"v?1\.(\d+)", version, re.ASCII)
     if minor and int(minor[1]) < _OLDEST_MINOR:
         raise ClusterError(f"Kubernetes {version} is too old for minik8s's nodes: name 1.{_OLDEST_MINOR} or later")
-    if options.dry_run:
+    if dry_run:
         progress.note(f"download: would get the control plane of Kubernetes {version}; the checks are without it")
-        return
+        return {}
     binaries = {component: selection.BINARIES[component] for component in selection.CONTROL_PLANE}
     folder = download(version, binaries.values(), progress)
-    options.upstream = {component: str(folder / name) for component, name in binaries.items()} | options.upstream
     progress.done(f"the control plane is upstream's {folder.name}; minik8s's nodes are {VERSION}")
+    return {component: str(folder / name) for component, name in binaries.items()}
 
 
 def _resolve(version: str) -> str:

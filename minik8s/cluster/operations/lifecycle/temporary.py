@@ -15,7 +15,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -29,7 +28,8 @@ from minik8s.cluster.state.home import Home, root
 from minik8s.util.host import roots, trees
 
 if TYPE_CHECKING:
-    from minik8s.cluster.operations.lifecycle.up import Result, UpOptions
+    from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
+    from minik8s.cluster.planning.options import UpOptions
     from minik8s.cluster.state.spec import Spec
 
 #: The name of a temporary cluster within its home.
@@ -74,16 +74,11 @@ class Temporary:
         self.kept.end()
 
 
-def start(
-    options: "UpOptions", progress: Progress, begin: "Callable[[UpOptions, Progress], Result] | None" = None
-) -> Temporary:
-    """Start a temporary cluster named :data:`NAME`. Raises ClusterError, and then leaves nothing behind.
-
-    ``begin`` replaces :func:`cluster.operations.lifecycle.up.up` as the function that starts it.
-    """
+def start(options: "UpOptions", progress: Progress, file: "ClusterConfigFile | None" = None) -> Temporary:
+    """Start a temporary cluster named :data:`NAME`. Raises ClusterError, and then leaves nothing behind."""
     temporary_home = create_home()
     try:
-        result = (begin or up)(replace(options, name=NAME, parent=temporary_home.folder), progress)
+        result = up(replace(options, name=NAME, parent=temporary_home.folder), progress, file)
     except BaseException:
         temporary_home.end()
         raise

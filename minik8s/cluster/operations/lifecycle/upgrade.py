@@ -16,8 +16,7 @@ from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
 from minik8s.cluster.migrations import Stage
 from minik8s.cluster.operations import migrating
-from minik8s.cluster.operations.lifecycle import placement
-from minik8s.cluster.operations.lifecycle.up import UpOptions, start
+from minik8s.cluster.operations.lifecycle.up import UpOptions, namespace, start
 from minik8s.cluster.operations.phases import editedflags, reconfiguration, verify
 from minik8s.cluster.operations.workflow import runner
 from minik8s.cluster.operations.workflow.journal import UPGRADE, Journal
@@ -73,7 +72,7 @@ def _preparation(provider: Lifecycle, journal: Journal, progress: Progress) -> P
                 kill_supervisor(home)
             start(options, home, spec, quiet, netns_error)
 
-        placement.with_network_rights(home, spec, None, work)
+        namespace.with_network_rights(home, spec, None, work)
 
     def check() -> None:
         reconfiguration.Change(copy.deepcopy(spec), spec, journal, progress, is_requested=False).check()
@@ -102,7 +101,7 @@ def _follow_ups(provider: Diagnosis, progress: Progress) -> Iterator[Phase]:
 
 
 def _in_user_namespace(home: Home, spec: Spec, step: Step) -> None:
-    placement.with_network_rights(home, spec, None, lambda _: step())
+    namespace.with_network_rights(home, spec, None, lambda _: step())
 
 
 def _verification(spec: Spec, journal: Journal, progress: Progress) -> Iterator[Phase]:

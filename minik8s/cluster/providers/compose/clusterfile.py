@@ -1,5 +1,6 @@
 """The part of a cluster file that Compose can run: its size, the nodes' labels and taints, and control-plane flags."""
 
+from dataclasses import replace
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
@@ -7,6 +8,7 @@ from minik8s.cluster.planning.config import settings
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.upstream.selection import CONTROL_PLANE
+from minik8s.cluster.state.config import ClusterConfig
 
 #: The patches have been merged into the other fields.
 _FIELDS = {"apiVersion", "name", "nodes", "etcd", "apiservers", "flags", "manifests", "kubeadmConfigPatches"}
@@ -34,13 +36,14 @@ def check(config: Cluster, *, has_image: bool = False) -> None:
         )
 
 
-def fill(options: UpOptions, config: Cluster, folder: Path) -> None:
-    """Give ``options`` the file's flags and, where they have none, its size."""
+def filled(options: UpOptions, config: Cluster, folder: Path) -> UpOptions:
+    """Return ``options`` with the file's flags and, where they have none, its size."""
     wanted = settings.from_config(config, options.name, folder)
-    options.config.flags = {name: each for name, each in wanted.flags.items() if name in CONTROL_PLANE}
-    options.config.replaced_flags = wanted.replaced_flags
-    options.provider = options.provider or "compose"
-    if options.nodes is None and config.nodes is not None:
-        options.nodes = len(config.nodes)
-    options.etcd = options.etcd or config.etcd
-    options.apiservers = options.apiservers or config.apiservers
+    flags = {name: each for name, each in wanted.flags.items() if name in CONTROL_PLANE}
+    return replace(
+        options,
+        config=options.config | ClusterConfig(flags=flags, replaced_flags=wanted.replaced_flags),
+        nodes=len(config.nodes) if options.nodes is None and config.nodes is not None else options.nodes,
+        etcd=options.etcd or config.etcd,
+        apiservers=options.apiservers or config.apiservers,
+    )

@@ -19,11 +19,13 @@ class ComposeOrchestrator(Orchestrator):
     def desired_spec(self, options: UpOptions, home: Home, stored: Spec | None) -> Spec:
         return provision.desired_spec(options, home, stored)
 
-    def configure(self, options: UpOptions, config: "Cluster", folder: Path, *, has_image: bool) -> list[str]:
+    def configure(
+        self, options: UpOptions, config: "Cluster", folder: Path, *, has_image: bool
+    ) -> tuple[UpOptions, list[str]]:
         from minik8s.cluster.providers.compose import clusterfile  # pydantic is slow to import
 
         clusterfile.check(config, has_image=has_image)
-        clusterfile.fill(options, config, folder)
+        filled = clusterfile.filled(options, config, folder)
         if any(node.extraMounts for node in config.nodes or ()):
-            return ["under Compose, extraMounts only lead to the files that flags name: pods do not see them"]
-        return []
+            return filled, ["under Compose, extraMounts only lead to the files that flags name: pods do not see them"]
+        return filled, []

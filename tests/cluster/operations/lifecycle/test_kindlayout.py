@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import kindlayout
+from minik8s.cluster.operations.lifecycle.up import kindlayout
 from minik8s.cluster.planning import addonpods
 from minik8s.cluster.planning import kubeadm as layout
 from minik8s.cluster.planning.fullplan import components, full_plan

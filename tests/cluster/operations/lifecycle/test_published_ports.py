@@ -1,12 +1,15 @@
 """The host ports that ``up`` chooses for port mappings end up in the settings."""
 
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.operations.lifecycle import launcher, relocation
+from minik8s.cluster.operations.lifecycle import relocation
+from minik8s.cluster.operations.lifecycle.up import configfile
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state.config import ClusterConfig, PortMapping
+from minik8s.cluster.state.config import PortMapping
 from tests.cluster.specs import stored_spec
 
 
@@ -16,16 +19,25 @@ def all_ports_are_free(monkeypatch):
 
 
 def test_a_mapping_without_a_host_port_keeps_the_one_that_it_had():
-    options = UpOptions(config=ClusterConfig.load({"published": [["tcp", "127.0.0.1", -1, "node-1", 80]]}))
+    wanted = [PortMapping("tcp", "127.0.0.1", -1, "node-1", 80)]
     stored = [
         PortMapping("tcp", "127.0.0.1", 40001, "node-1", 81),
         PortMapping("tcp", "127.0.0.1", 40002, "node-1", 80),
     ]
+    assert configfile._with_free_ports(wanted, stored, is_publishing=True) == stored[1:]
 
-    notes = launcher._choose_free_ports(options, stored, is_publishing=True)
 
-    assert options.config.save() == {"published": [["tcp", "127.0.0.1", 40002, "node-1", 80]]}
-    assert notes == ["port 80/tcp of node-1 is published at 127.0.0.1:40002"]
+def test_the_chosen_port_is_named_once_the_cluster_is_up(tmp_path, monkeypatch):
+    (tmp_path / "cluster.yaml").write_text("nodes: [{extraPortMappings: [{containerPort: 80, hostPort: -1}]}]")
+    monkeypatch.setattr(configfile.nodes, "sync_labels_and_taints", AsyncMock())
+    file = configfile.ClusterConfigFile(str(tmp_path / "cluster.yaml"))
+    progress = Mock()
+    options = file.fill_in(UpOptions("demo", parent=tmp_path), None, progress)
+    progress.note.assert_not_called()
+    file.finish(options, None, stored_spec("demo"), progress)
+    progress.note.assert_called_once_with(
+        f"port 80/tcp of node-1 is published at {options.config.published[0].address}:20500"
+    )
 
 
 def test_a_copy_leaves_the_host_ports_to_its_original():

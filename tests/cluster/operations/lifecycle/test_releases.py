@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import releases
-from minik8s.cluster.operations.lifecycle.up import UpOptions, up
+from minik8s.cluster.operations.lifecycle.up import UpOptions, request, up
 from minik8s.cluster.progress import Progress
 
 QUIET = Progress(quiet=True)
@@ -86,7 +86,7 @@ def test_up_creates_nothing_for_a_version_that_cannot_be_had(site, tmp_path, ver
 def test_a_version_selects_the_control_plane_and_names_the_nodes_version(site):
     options = UpOptions(kubernetes_version="1.31", upstream={"scheduler": ""})
     output = io.StringIO()
-    releases.select_control_plane(options, Progress(output))
+    options = request.completed(options, None, Progress(output))
     binaries = {component: path.partition("v1.31.4/")[2] for component, path in options.upstream.items()}
     assert binaries == {"apiserver": "kube-apiserver", "controllers": "kube-controller-manager", "scheduler": ""}
     assert f"upstream's v1.31.4; minik8s's nodes are {releases.VERSION}" in output.getvalue()

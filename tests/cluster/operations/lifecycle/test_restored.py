@@ -9,7 +9,8 @@ from unittest.mock import AsyncMock, MagicMock
 import pytest
 
 from minik8s.cluster import ClusterError, deadline
-from minik8s.cluster.operations.lifecycle import down, extras, restored
+from minik8s.cluster.operations.lifecycle import down, restored
+from minik8s.cluster.operations.lifecycle.up import phases
 from minik8s.cluster.operations.phases import kubeletswitch, reconfiguration, verify
 from minik8s.cluster.operations.workflow import baselines, runner
 from minik8s.cluster.operations.workflow.journal import UPGRADE, Journal, journal_of_up, unfinished
@@ -176,7 +177,7 @@ def operate(home, *phases):
 
 def said_by_up(home):
     progress = MagicMock()
-    runner.run(extras.after_restore(home, progress), journal_of_up(home), progress)
+    runner.run(phases.after_restore(home, progress), journal_of_up(home), progress)
     return str(progress.mock_calls)
 
 

@@ -1,5 +1,6 @@
 """The options that ``up`` rejects before starting anything."""
 
+import copy
 import os
 import re
 import signal
@@ -11,9 +12,8 @@ from minik8s.cli.local import lifecycle
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ipv6, ports
 from minik8s.cluster.machines import tokens
-from minik8s.cluster.operations.lifecycle import launcher, placement
-from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
-from minik8s.cluster.operations.lifecycle.up import UpOptions, up
+from minik8s.cluster.operations.lifecycle.up import UpOptions, request, up
+from minik8s.cluster.operations.lifecycle.up.desiredspec import desired_spec, with_possible_network
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Startup
 from minik8s.cluster.providers.supervisor import allocation
@@ -28,7 +28,8 @@ DUAL = {"dual": True}
 
 
 def shape(options: UpOptions, before: Spec | None = None, why_not: str = "") -> Spec:
-    return desired_spec("demo", options, before, why_not)
+    spec = desired_spec("demo", request.completed(options, before, Progress(quiet=True)), before)
+    return with_possible_network(spec, why_not, is_new=before is None)
 
 
 @pytest.mark.binary("ip6tables")
@@ -93,10 +94,10 @@ def test_a_rootless_cluster_keeps_its_ports_when_resumed(tmp_path: Path, monkeyp
     ],
 )
 def test_flags_override_the_configuration_also_when_zero(flags, expected, tmp_path, monkeypatch, capsys) -> None:
-    def stop_with_the_shape(options: UpOptions, progress: Progress) -> None:
+    def stop_with_the_shape(options: UpOptions, *_: object) -> None:
         raise ClusterError((options.name, (spec := shape(options)).node_names, spec.apiservers, options.api_port))
 
-    monkeypatch.setattr(launcher, "up", stop_with_the_shape)
+    monkeypatch.setattr("minik8s.cluster.operations.lifecycle.up._converge", stop_with_the_shape)
     monkeypatch.setattr(signal, "signal", lambda *_: None)
     monkeypatch.setenv("MK8S_HOME", str(tmp_path))
     file = tmp_path / "cluster.yaml"
@@ -145,13 +146,44 @@ def test_a_moved_cluster_is_not_claimed_by_a_dry_run_or_before_a_refusal(flag, c
     assert origin.former(moved) == str(former.path)
 
 
+def test_resolving_changes_neither_the_options_nor_the_stored_spec():
+    options = UpOptions(hollow_nodes=2, layout="kubeadm", etcd=1, config=ClusterConfig(flags={"apiserver": ["--v=2"]}))
+    stored = Spec("demo", nodes=0, etcd=0, config=ClusterConfig(layout="kubeadm", hosts=["a"]))
+    inputs = copy.deepcopy((options, stored))
+    for before in (None, stored):
+        spec = desired_spec("demo", options, before)
+        assert (spec.etcd, spec.hollow_nodes) == (0, 2)
+        spec.config.flags["apiserver"].append("--v=3")
+    assert (options, stored) == inputs
+
+
+def test_a_claim_changes_the_desired_spec_except_where_that_was_requested(tmp_path, monkeypatch):
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    monkeypatch.setattr("minik8s.cluster.operations.lifecycle.up._run", lambda startup: startup.spec)
+    former = Home("former")
+    inventory.record(former)
+    inventory.record_location(former)
+    flags = {"apiserver": [f"--audit-policy-file={former.path}/policy.yaml"]}
+    stored_spec("former", nodes=0, bridged=False, settings={"flags": flags}).save(former)
+    moved = former.path.rename(tmp_path / "moved")
+
+    spec = up(UpOptions("moved", config=ClusterConfig(hosts=["a"])), Progress(quiet=True))
+    assert (spec.name, spec.config.hosts) == ("moved", ["a"])
+    assert spec.config.flags == {"apiserver": [f"--audit-policy-file={moved}/policy.yaml"]}
+
+    moved.rename(tmp_path / "again")
+    assert up(UpOptions("again", config=ClusterConfig(flags=flags)), Progress(quiet=True)).config.flags == flags
+
+
 def test_up_restores_a_lost_spec_from_its_spare_before_it_starts_anything(tmp_path, monkeypatch):
     home = Home("demo", tmp_path)
     home.create()
     Spec("demo", nodes=2, etcd=3).save(home)
     saved = home.spec_file.read_bytes()
     home.spec_file.unlink()
-    monkeypatch.setattr(placement, "place", lambda options, home, stored, *_: stored)
+    monkeypatch.setattr(
+        "minik8s.cluster.operations.lifecycle.up._resolve_and_run", lambda options, home, stored, *_: stored
+    )
     assert up(UpOptions("demo", parent=tmp_path), Progress(quiet=True)).etcd == 3
     assert home.spec_file.read_bytes() == saved
 
@@ -160,7 +192,7 @@ def test_up_restores_a_lost_spec_from_its_spare_before_it_starts_anything(tmp_pa
 def test_over_data_without_a_spec_up_needs_flags(tmp_path, monkeypatch, data):
     (tmp_path / "demo" / data).parent.mkdir(parents=True)
     (tmp_path / "demo" / data).touch()
-    monkeypatch.setattr(placement, "place", lambda options, *_: options)
+    monkeypatch.setattr("minik8s.cluster.operations.lifecycle.up._resolve_and_run", lambda options, *_: options)
     with pytest.raises(ClusterError, match="mk8s up --name demo --nodes 1"):
         up(UpOptions("demo", parent=tmp_path, timeout=60), Progress(quiet=True))
     assert up(UpOptions("demo", parent=tmp_path, nodes=1), Progress(quiet=True)).nodes == 1

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import flags
+from minik8s.cluster.operations.lifecycle.up import flags
 from minik8s.cluster.planning.config import componentpatches
 from tests.cluster.planning.config.files import api_server, patches, read, settings_of
 

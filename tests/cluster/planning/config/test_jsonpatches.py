@@ -5,7 +5,7 @@ import json
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import flags
+from minik8s.cluster.operations.lifecycle.up import flags
 from tests.cluster.planning.config.files import read
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle.launcher import ClusterConfigFile
+from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
 from minik8s.cluster.planning.config import loader, settings
 from minik8s.cluster.unsupported import Unapplied
 from tests.cluster.planning.config.files import read

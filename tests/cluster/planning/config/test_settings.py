@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import flags
+from minik8s.cluster.operations.lifecycle.up import flags
 from minik8s.cluster.planning.config import nodes, settings
 from minik8s.cluster.planning.config.schema import Cluster
 from minik8s.cluster.planning.fullplan import full_plan

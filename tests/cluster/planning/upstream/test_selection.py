@@ -3,16 +3,15 @@
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import flags
-from minik8s.cluster.operations.lifecycle.desiredspec import desired_spec
-from minik8s.cluster.operations.lifecycle.up import UpOptions
+from minik8s.cluster.operations.lifecycle.up import UpOptions, flags
+from minik8s.cluster.operations.lifecycle.up.desiredspec import desired_spec
 from minik8s.cluster.planning.config import loader, settings, upstreamflag
 from minik8s.cluster.planning.upstream import selection
 from tests.cluster.specs import stored_spec
 
 
 def after(stored, *arguments, **options):
-    return desired_spec("demo", UpOptions(upstream=upstreamflag.parse(list(arguments)), **options), stored, "")
+    return desired_spec("demo", UpOptions(upstream=upstreamflag.parse(list(arguments)), **options), stored)
 
 
 def stored(**upstream):

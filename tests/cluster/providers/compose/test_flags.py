@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.lifecycle import launcher
+from minik8s.cluster.operations.lifecycle.up import configfile
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import files, provision
@@ -34,14 +34,15 @@ def configure(tmp_path, monkeypatch):
     stored = stored_spec("demo", settings={"compose": {"COMPOSE_PROJECT_NAME": "demo"}})
     files.write(home.path / "compose", stored)
     (tmp_path / "oidc.yaml").write_text("jwt: []")
-    monkeypatch.setattr(launcher.flags, "check", lambda *_: None)  # it starts the components
-    monkeypatch.setattr(launcher, "up", lambda options, _: provision.desired_spec(options, home, stored))
+    monkeypatch.setattr(configfile.flags, "check", lambda *_: None)  # it starts the components
 
     def provider_with(text):
         (tmp_path / "cluster.yaml").write_text(text)
         options = UpOptions("demo", parent=tmp_path, provider="compose", dry_run=True)
-        spec = launcher.ClusterConfigFile(str(tmp_path / "cluster.yaml")).up(options, Progress(quiet=True))
-        return ComposeProvider(home, spec)
+        options = configfile.ClusterConfigFile(str(tmp_path / "cluster.yaml")).fill_in(
+            options, stored, Progress(quiet=True)
+        )
+        return ComposeProvider(home, provision.desired_spec(options, home, stored))
 
     return provider_with
 

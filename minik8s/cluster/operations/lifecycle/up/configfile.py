@@ -1,23 +1,23 @@
-"""Starts a cluster from a configuration file, and loads its images."""
+"""A cluster file as ``up`` uses it: it fills in the options before the start, and adds labels and images after it."""
 
 import asyncio
 import os
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from minik8s.cluster import ClusterError, unsupported
 from minik8s.cluster.host.networking import ports, proxymode
 from minik8s.cluster.operations.images import catalog
-from minik8s.cluster.operations.lifecycle import flags
-from minik8s.cluster.operations.lifecycle.up import Result, UpOptions, up
+from minik8s.cluster.operations.lifecycle.up import flags
 from minik8s.cluster.planning.config import loader, nodes, podnetwork, settings
 from minik8s.cluster.planning.config.schema import Cluster
+from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.planning.upstream.selection import CONTROL_PLANE
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
-from minik8s.cluster.providers.orchestration import Orchestrator
 from minik8s.cluster.state import pidfile
-from minik8s.cluster.state.config import PortMapping
+from minik8s.cluster.state.config import ClusterConfig, PortMapping
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
@@ -30,6 +30,9 @@ _MAX_API_SERVERS = 9
 
 class ClusterConfigFile:
     """A validated configuration file, ready to start. The constructor raises ClusterError listing all errors."""
+
+    #: Whether the user has chosen a node image.
+    _has_image = False
 
     def __init__(
         self, file: str, upstream: dict[str, str] | None = None, kubernetes_version: str | None = None
@@ -64,89 +67,89 @@ class ClusterConfigFile:
         """The manifests to apply once the cluster is up, as absolute paths or URLs."""
         return [self._resolve(manifest) for manifest in self._config.manifests]
 
-    def up(self, options: UpOptions, progress: Progress) -> Result:
-        """Start the cluster that the file describes.
+    def fill_in(self, given: UpOptions, stored: Spec | None, progress: Progress) -> UpOptions:
+        """Return the ``given`` options, with the file's values for those that are unset.
 
-        The command-line ``options`` take precedence. Those that are unset are filled in from the file, in place.
+        Raises ClusterError if this machine or the ``stored`` cluster cannot have them.
         """
-        home = Home(options.name, options.parent)
-        stored = Spec.load(home) if home.exists() else None
-        if orchestrator := placement.requested(options, stored):
-            return self._up_with(orchestrator, options, progress)
+        file = self._config
+        if orchestrator := placement.requested(given, stored):
+            options, notes = orchestrator.configure(given, file, self._folder, has_image=self._has_image)
+            _report([*self.notes, *notes], progress)
+            return options
         for note in self.notes:
             progress.note(note)
-        self._fill_settings(options)
+        config = settings.from_config(file, given.name, self._folder) | given.config
+        if file.hollow:
+            config.hollow = {**file.hollow.flags(), **config.hollow}
         if stored and isinstance(stored.role, Joined):
             progress.note("the file's settings of the whole cluster apply; its nodes, ports and binaries do not")
-            return up(options, progress)
-        options.runtime = options.runtime or self._config.runtime
-        notes = settings.unread_mounts(self._config, options.runtime or _runtime(options, stored))
-        options.config |= podnetwork.settings(self._config, stored, notes.append)
-        if options.service_cidr is None:
-            options.service_cidr = podnetwork.service_cidr(self._config, stored, notes.append)
-        _report(notes, progress)
-        self._fill_nodes(options)
+            return replace(given, config=config)
+        options = self._merged(given, config, stored, progress)
         _check_proxy_mode(options, progress)
-        self._fill_control_plane(options)
-        options.layout = options.layout or self._config.layout
         _check_names(options, stored.all_node_names if stored else [])
         published = stored.config.published if stored else []
-        is_publishing = bool(pidfile.running(home, "published"))
+        is_publishing = bool(pidfile.running(Home(given.name, given.parent), "published"))
         _check_ports(options, published if is_publishing else [])
-        chosen_ports = _choose_free_ports(options, published, is_publishing=is_publishing)
+        chosen = _with_free_ports(options.config.published, published, is_publishing=is_publishing)
+        return replace(options, config=options.config | ClusterConfig(published=chosen))
 
-        result = up(options, progress)
-        if options.dry_run:
-            return result
-        for note in chosen_ports:
-            progress.note(note)
-        asyncio.run(nodes.sync_labels_and_taints(result.home, dict(options.config.registrations)))
-        self._load_images(result.home, progress)
-        return result
-
-    def _up_with(
-        self, orchestrator: Orchestrator, options: UpOptions, progress: Progress, *, has_image: bool = False
-    ) -> Result:
-        config = self._config
-        _report([*self.notes, *orchestrator.configure(options, config, self._folder, has_image=has_image)], progress)
-        wanted = settings.from_config(config, options.name, self._folder)
-        result = up(options, progress)
-        if config.nodes and not options.dry_run:
-            names = result.spec.node_names
-            registrations = dict(zip(names, wanted.registrations.values(), strict=False))
-            asyncio.run(nodes.sync_labels_and_taints(result.home, registrations))
-            progress.note(f"under {orchestrator.title} the nodes are named {', '.join(names)}")
-        return result
-
-    def _fill_settings(self, options: UpOptions) -> None:
-        options.config = settings.from_config(self._config, options.name, self._folder) | options.config
-        if self._config.hollow:
-            options.config.hollow = {**self._config.hollow.flags(), **options.config.hollow}
-
-    def _fill_nodes(self, options: UpOptions) -> None:
-        """Set the number of nodes. ``--nodes N`` keeps the file's first N nodes, and their published ports."""
-        has_hollow_nodes = options.hollow_nodes is not None or options.config.uses_hollow_nodes
-        has_default_node = options.nodes is None and self._config.nodes is None
-        if has_default_node and has_hollow_nodes and not system.LINUX:
-            options.nodes = 0
-        if options.nodes is None:
-            options.nodes = len(options.config.node_names)
+    def finish(self, options: UpOptions, home: Home, spec: Spec, progress: Progress) -> None:
+        """Give the started cluster the nodes' labels and taints, and the images. ``options`` are those of its start."""
+        if isinstance(spec.role, Joined):
             return
-        names = options.config.node_names[: options.nodes]
-        options.config.node_names = names
-        options.config.published = [mapping for mapping in options.config.published if mapping.node in names]
+        wanted = settings.from_config(self._config, options.name, self._folder)
+        if orchestrator := placement.requested(options, spec):
+            if self._config.nodes:
+                registrations = dict(zip(spec.node_names, wanted.registrations.values(), strict=False))
+                asyncio.run(nodes.sync_labels_and_taints(home, registrations))
+                progress.note(f"under {orchestrator.title} the nodes are named {', '.join(spec.node_names)}")
+            return
+        for asked, (protocol, address, port, node, target) in zip(
+            wanted.published, options.config.published, strict=False
+        ):
+            if asked.port <= 0:
+                progress.note(f"port {target}/{protocol} of {node} is published at {address}:{port}")
+        asyncio.run(nodes.sync_labels_and_taints(home, dict(options.config.registrations)))
+        self._load_images(home, progress)
 
-    def _fill_control_plane(self, options: UpOptions) -> None:
-        """Set the API port, and the numbers of members and API servers: by default one per control-plane node."""
-        config = self._config
-        control_planes = sum(node.role == "control-plane" for node in config.nodes or [])
+    def _merged(self, given: UpOptions, config: ClusterConfig, stored: Spec | None, progress: Progress) -> UpOptions:
+        """Merge the cluster's shape. By default there is one member and one API server for each control-plane node."""
+        file = self._config
+        runtime = given.runtime or file.runtime
+        notes = settings.unread_mounts(file, runtime or _runtime(given, stored))
+        config = config | podnetwork.settings(file, stored, notes.append)
+        service_cidr = given.service_cidr
+        if service_cidr is None:
+            service_cidr = podnetwork.service_cidr(file, stored, notes.append)
+        _report(notes, progress)
+
+        node_count = given.nodes
+        has_hollow_nodes = given.hollow_nodes is not None or config.uses_hollow_nodes
+        if node_count is None and file.nodes is None and has_hollow_nodes and not system.LINUX:
+            node_count = 0
+        if node_count is None:
+            node_count = len(config.node_names)
+        else:  # --nodes N keeps the file's first N nodes, and their published ports
+            config.node_names = config.node_names[:node_count]
+            config.published = [mapping for mapping in config.published if mapping.node in config.node_names]
+
+        control_planes = sum(node.role == "control-plane" for node in file.nodes or [])
         is_replicated = control_planes > 1
-        if options.etcd is None:
-            options.etcd = config.etcd or (_odd_member_count(control_planes) if is_replicated else None)
-        if options.apiservers is None:
-            options.apiservers = config.apiservers or (min(control_planes, _MAX_API_SERVERS) if is_replicated else None)
-        if options.api_port is None and config.networking.apiServerPort > 0:
-            options.api_port = config.networking.apiServerPort
+        members = file.etcd or (_odd_member_count(control_planes) if is_replicated else None)
+        apiservers = file.apiservers or (min(control_planes, _MAX_API_SERVERS) if is_replicated else None)
+        api_port = file.networking.apiServerPort if file.networking.apiServerPort > 0 else None
+        return replace(
+            given,
+            config=config,
+            runtime=runtime,
+            service_cidr=service_cidr,
+            nodes=node_count,
+            etcd=members if given.etcd is None else given.etcd,
+            apiservers=apiservers if given.apiservers is None else given.apiservers,
+            api_port=api_port if given.api_port is None else given.api_port,
+            layout=given.layout or file.layout,
+        )
 
     def _load_images(self, home: Home, progress: Progress) -> None:
         for image in self._config.images:
@@ -211,13 +214,11 @@ def _check_proxy_mode(options: UpOptions, progress: Progress) -> None:
         progress.note(mode.deprecation)
 
 
-def _choose_free_ports(options: UpOptions, stored: Sequence[PortMapping], *, is_publishing: bool) -> list[str]:
-    """Give each mapping that has no host port the one that it had before, if that is available, or else a free one.
-
-    Return a note for each, which is true once the cluster is up.
-    """
-    notes = []
-    mappings = list(options.config.published)
+def _with_free_ports(
+    wanted: Sequence[PortMapping], stored: Sequence[PortMapping], *, is_publishing: bool
+) -> list[PortMapping]:
+    """Give each mapping that has no host port the one that it had before, if that is available, or else a free one."""
+    mappings = list(wanted)
     taken = {mapping.port for mapping in mappings}
     for index, mapping in enumerate(mappings):
         if mapping.port > 0:
@@ -227,7 +228,4 @@ def _choose_free_ports(options: UpOptions, stored: Sequence[PortMapping], *, is_
         port = previous if previous and is_publishing else ports.choose(previous or _FIRST_FREE_PORT, taken)
         taken.add(port)
         mappings[index] = mapping._replace(port=port)
-        target = f"port {mapping.node_port}/{mapping.protocol} of {mapping.node}"
-        notes.append(f"{target} is published at {mapping.address}:{port}")
-    options.config.published = mappings
-    return notes
+    return mappings

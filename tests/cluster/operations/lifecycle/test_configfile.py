@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import proxymode
-from minik8s.cluster.operations.lifecycle import launcher
+from minik8s.cluster.operations.lifecycle.up import configfile
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 
@@ -15,16 +15,15 @@ def test_nftables_needs_the_kernel_and_no_program(tmp_path, monkeypatch):
     (tmp_path / "cluster.yaml").write_text("networking: {kubeProxyMode: nftables}")
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(proxymode.nfttrial, "error", lambda: "the kernel says no")
-    monkeypatch.setattr(launcher, "up", lambda options, _: options.config.proxy_mode)
 
     def up():
         options = UpOptions("demo", parent=tmp_path, dry_run=True)
-        return launcher.ClusterConfigFile(str(tmp_path / "cluster.yaml")).up(options, Progress(quiet=True))
+        return configfile.ClusterConfigFile(str(tmp_path / "cluster.yaml")).fill_in(options, None, Progress(quiet=True))
 
     with pytest.raises(ClusterError, match="nftables cannot work here, because the kernel says no"):
         up()
     monkeypatch.setattr(proxymode.nfttrial, "error", lambda: "")
-    assert up() == "nftables"
+    assert up().config.proxy_mode == "nftables"
 
 
 @pytest.mark.parametrize(
@@ -42,7 +41,6 @@ def test_up_stops_where_ipvs_cannot_work(tmp_path, monkeypatch, is_root, command
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(proxymode, "has_root", lambda: is_root)
     monkeypatch.setattr(proxymode, "_MODULES", tmp_path)
-    monkeypatch.setattr(launcher, "up", lambda *_: pytest.fail("the cluster was started"))
-    file = launcher.ClusterConfigFile(str(tmp_path / "cluster.yaml"))
+    file = configfile.ClusterConfigFile(str(tmp_path / "cluster.yaml"))
     with pytest.raises(ClusterError, match=error):
-        file.up(UpOptions("demo", parent=tmp_path), Progress(quiet=True))
+        file.fill_in(UpOptions("demo", parent=tmp_path), None, Progress(quiet=True))

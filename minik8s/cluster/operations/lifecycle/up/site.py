@@ -1,4 +1,4 @@
-"""The phases that make a place fit for a cluster. They precede the others of ``up``, whose spec depends on them."""
+"""The phases that make a place fit for a cluster. They precede the others of ``up``, which depend on them."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -7,7 +7,7 @@ from minik8s.cluster.operations.lifecycle import orphans, relocation
 from minik8s.cluster.operations.lifecycle.down import remove_orphan
 from minik8s.cluster.operations.workflow import runner
 from minik8s.cluster.operations.workflow.journal import journal_of_up_part
-from minik8s.cluster.operations.workflow.runner import Phase, Step, Undo
+from minik8s.cluster.operations.workflow.runner import Phase, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -32,9 +32,7 @@ def claim(home: Home, stored: Spec | None, progress: Progress) -> list[Phase]:
     return [Phase("claim", description, partial(relocation.claim, home, stored, progress), undo=Undo.KEEP)]
 
 
-def run(
-    phases: Sequence[Phase], home: Home, progress: Progress, *, dry_run: bool = False, checks: Sequence[Step] = ()
-) -> None:
+def run(phases: Sequence[Phase], home: Home, progress: Progress, *, dry_run: bool = False) -> None:
     """Run phases that precede or follow those of ``up``. Most starts have none, and pay for no check."""
     if phases:
-        runner.run(phases, journal_of_up_part(home), progress, dry_run=dry_run, checks=checks, is_part=True)
+        runner.run(phases, journal_of_up_part(home), progress, dry_run=dry_run, is_part=True)

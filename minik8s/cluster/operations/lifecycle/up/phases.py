@@ -1,20 +1,64 @@
-"""Chooses the phases of ``up`` that only some clusters have, and imports the modules of no others."""
+"""Lists the phases of ``up``. A ``Provider`` gives those of the launch, and only some clusters have the others."""
 
+from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
+from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import rootless
-from minik8s.cluster.operations import faults
+from minik8s.cluster.migrations import Stage
+from minik8s.cluster.operations import faults, migrating
 from minik8s.cluster.operations.lifecycle import down, relocation, restored
+from minik8s.cluster.operations.lifecycle.up import aftermath
 from minik8s.cluster.operations.phases import editedflags, reconfiguration, rollout
 from minik8s.cluster.operations.phases.start import Extras, Start, complete_spec, phase_of, preflight
 from minik8s.cluster.operations.podowners import with_pod_owners
 from minik8s.cluster.operations.store import datadirs, rejoin, repair
 from minik8s.cluster.operations.workflow.journal import RESTORE_BACKUP, Journal, supersede
-from minik8s.cluster.operations.workflow.runner import Phase, Undo
+from minik8s.cluster.operations.workflow.runner import Phase, Step, Undo
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Action, Lifecycle, Provider, Startup
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import Creator, Joined, Kubeadm, Origin, OwnStore, Rootless, Standalone, Worker
+
+
+class PhaseList(NamedTuple):
+    """What the runner gets, and whether that applies new settings to a cluster that has others."""
+
+    phases: list[Phase]
+    checks: list[Step]
+    explained: Callable[[ClusterError], ClusterError]
+    changes_settings: bool
+
+
+def listed(provider: Provider, startup: Startup, journal: Journal) -> PhaseList:
+    start = start_of(provider, startup)
+    settings = _settings(provider, start, journal)
+    sharing = _sharing(start, journal)
+    phases = [
+        *settings.before_launch,
+        *repairs(start),
+        *_guarded_launch(start),
+        *sharing.after_launch,
+        *settings.after_launch,
+        start.wait,
+        *migrating.phases(Stage.OBJECTS, startup.home, startup.stored, startup.progress),
+        *settings.once_usable,
+        *sharing.once_usable,
+    ]
+    checks = [*start.checks, *sharing.checks, *settings.checks]
+    return PhaseList(phases, checks, start.explained, bool(settings.before_launch))
+
+
+def _guarded_launch(start: Start) -> list[Phase]:
+    """Return the phases of the launch. After a failure from there on, :mod:`.aftermath` sees to the cluster."""
+    first, *others = start.launch
+
+    def recover(error: BaseException) -> str:
+        return aftermath.recover(start, error)
+
+    return [replace(first, recover=recover), *others]
 
 
 def repairs(start: Start) -> list[Phase]:
@@ -33,7 +77,7 @@ def repairs(start: Start) -> list[Phase]:
     return []
 
 
-def settings(provider: Lifecycle, start: Start, journal: Journal) -> Extras:
+def _settings(provider: Lifecycle, start: Start, journal: Journal) -> Extras:
     """Return what validates, applies, verifies and undoes new settings."""
     startup = start.startup
     spec = startup.spec
@@ -56,7 +100,7 @@ def settings(provider: Lifecycle, start: Start, journal: Journal) -> Extras:
     return Extras([change.check], change.phases(partial(start.repeat, waits)), waits, change.verification())
 
 
-def sharing(start: Start, journal: Journal) -> Extras:
+def _sharing(start: Start, journal: Journal) -> Extras:
     """Return what keeps the settings the same on all machines that may use the cluster's store."""
     startup = start.startup
     spec = startup.spec
@@ -111,7 +155,7 @@ def start_of(provider: Provider, startup: Startup) -> Start:
     was_running = provider.is_running()
     role = startup.stored and startup.stored.role
     if isinstance(role, Joined):
-        from minik8s.cluster.operations.lifecycle.joinedstart import JoinedStart
+        from minik8s.cluster.operations.lifecycle.up.joinedstart import JoinedStart
 
         return JoinedStart(provider, startup, was_running=was_running)
     launch = provider.launch(startup, is_running=was_running)
