@@ -16,7 +16,7 @@ RUN python3 -m compileall -q -j0 -x '/(tests?|site-packages)/' "$(python3 -c 'im
 FROM system AS dependencies
 # The dependencies are a layer of their own: a change of the code does not fetch, compress or unpack them again.
 # The dashboard uses only some files of NiceGUI's wheel (cli/dashboard/libraries.py), and CEL only its built-in extensions.
-COPY pyproject.toml dependencies.lock* minik8s/installer/lock.py wheels* /wheels/
+COPY pyproject.toml dependencies.lock minik8s/installer/lock.py wheels* /wheels/
 WORKDIR /wheels
 RUN python3 -m venv /opt/venv \
     && if ls *.whl >/dev/null 2>&1; then mkdir -p /etc/xdg/pip && printf '[global]\nno-index = yes\nfind-links = /wheels\n' >/etc/xdg/pip/pip.conf; fi \

@@ -16,7 +16,7 @@ from setuptools.command.build_py import build_py
 
 installable = runpy.run_path(str(Path(__file__).parent / "minik8s/util/optional.py"))["installable"]
 descriptions = runpy.run_path(str(Path(__file__).parent / "apiserver/openapi/descriptions.py"))
-# ./mk8s and the Dockerfile set this: they install the descriptions by a faster route.
+# The Dockerfile sets this: it installs the descriptions by a faster route.
 WITH_DESCRIPTIONS = not os.environ.get("MK8S_BUILD_WITHOUT_DESCRIPTIONS")
 TOP_LEVEL = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "proxy", "scheduler")
 # With these, an installed package builds its image and runs it under Compose. The image itself needs none.

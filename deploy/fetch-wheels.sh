@@ -45,10 +45,6 @@ download() {
     }
     rm "$folder/log"
 }
-# Pins with hashes include all that they depend on; ranges do not.
-case $requirements in
-    *--hash=*) download --no-deps --requirement <(echo "$requirements") ;;
-    *) download --requirement <(echo "$requirements") ;;
-esac
+download --no-deps --requirement <(echo "$requirements")
 download --no-deps 'setuptools>=77' "$descriptions"
 echo "$wanted" >"$folder/requirements.txt"

@@ -1,15 +1,20 @@
-"""Shows tools that do not run imports, such as mypy and editors, where a checkout keeps its packages.
+"""Tells an environment and its tools where a checkout keeps its packages.
 
-The package's own docstring explains the layout. ``./mk8s`` and ``setup.py`` run this module when they install.
+The package's own docstring explains the layout. ``./mk8s`` and ``setup.py`` use this module when they install.
 
+- Python and pytest get what ``pip install --editable`` would write, without its download of setuptools and its build.
 - mypy and import-linter need every package in one directory, and get one of symbolic links.
 - An editor takes a link for a second file with classes of its own, so it gets modules that re-export the real ones.
 """
 
 import contextlib
+import csv
+import json
+import os
+import shlex
 import shutil
 import sys
-import sysconfig
+import tomllib
 from pathlib import Path
 
 import minik8s
@@ -53,10 +58,46 @@ def reexport(directory: Path = LINKS) -> Path:
     return package.parent
 
 
-def _main(links: str | Path = LINKS, site_packages: str = "") -> None:
-    path_file = Path(site_packages or sysconfig.get_path("purelib"), "minik8s_links.pth")
-    path_file.write_text(f"{reexport(link(Path(links)))}\n")
+def link_for_tools(links: Path, site_packages: Path) -> None:
+    """Write the links and the re-exports into ``links``, and put the latter on the environment's path."""
+    (site_packages / "minik8s_links.pth").write_text(f"{reexport(link(links))}\n")
+
+
+def register(venv: Path, site_packages: Path) -> None:
+    """Write the path file, the ``mk8s`` command, and the metadata that holds the version and pytest's entry points."""
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
+    info = site_packages / f"minik8s-{project['version']}.dist-info"
+    for earlier in set(site_packages.glob("minik8s-*.dist-info")) - {info}:
+        shutil.rmtree(earlier)
+    for earlier in site_packages.glob("__editable__.minik8s-*.pth"):
+        earlier.unlink()
+    info.mkdir(exist_ok=True)
+
+    # A relative path holds by whichever path the checkout is mounted.
+    checkout = os.path.relpath(ROOT, site_packages) if venv.resolve().parent == ROOT else ROOT
+    command = venv / "bin/mk8s"
+    groups = {"console_scripts": project["scripts"], **project["entry-points"]}
+    files = {
+        site_packages / "minik8s.pth": f"{checkout}\n",
+        command: f'#!/bin/sh\nexec {shlex.quote(str(venv / "bin/python"))} -P -m minik8s.cli "$@"\n',
+        info / "METADATA": f"Metadata-Version: 2.1\nName: minik8s\nVersion: {project['version']}\n",
+        info / "INSTALLER": "mk8s\n",
+        info / "direct_url.json": json.dumps({"url": ROOT.as_uri(), "dir_info": {"editable": True}}),
+        info / "entry_points.txt": "".join(_section(name, entries) for name, entries in groups.items()),
+    }
+    for path, text in files.items():
+        if not path.exists() or path.read_text() != text:  # a cluster may be starting a component meanwhile
+            path.write_text(text)
+    command.chmod(0o755)
+    with open(info / "RECORD", "w", newline="") as record:
+        rows = ([os.path.relpath(path, site_packages), "", ""] for path in [*files, info / "RECORD"])
+        csv.writer(record).writerows(rows)
+    link_for_tools(venv / "links", site_packages)
+
+
+def _section(group: str, entries: dict[str, str]) -> str:
+    return f"[{group}]\n" + "".join(f"{name} = {target}\n" for name, target in entries.items())
 
 
 if __name__ == "__main__":
-    _main(*sys.argv[1:])
+    link_for_tools(*map(Path, sys.argv[1:]))

@@ -20,7 +20,7 @@ def root(tmp_path, monkeypatch):
 
 
 def test_the_path_file_leads_through_a_reexport_to_the_real_file(root, tmp_path):
-    checkout._main(tmp_path / "links", str(tmp_path))
+    checkout.link_for_tools(tmp_path / "links", tmp_path)
     script = (
         "import site, sys; site.addsitedir(sys.argv[1]); sys.path.append(sys.argv[2]); "
         "from minik8s.scheduler.framework.node import fits; print(fits.__code__.co_filename)"

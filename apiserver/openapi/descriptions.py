@@ -14,6 +14,7 @@ import sys
 import tempfile
 import zipfile
 from pathlib import Path
+from typing import BinaryIO
 
 #: Equal to ``apimachinery.release.VERSION``; ``renew`` rewrites both.
 VERSION = "v1.37.0"
@@ -75,7 +76,7 @@ def is_installed(environment: Path) -> bool:
     return (environment / _SHARE / _FILE).exists()
 
 
-def install_from_wheel(wheel: Path, environment: Path) -> None:
+def install_from_wheel(wheel: BinaryIO, environment: Path) -> None:
     """Install the descriptions into a virtual environment. Raises LookupError if the wheel does not have them."""
     _write(environment / _SHARE, *_read_wheel(wheel))
 
@@ -109,10 +110,10 @@ def _download() -> tuple[bytes, str]:
         return _read_wheel(next(Path(directory).glob("*.whl")))
 
 
-def _read_wheel(path: Path) -> tuple[bytes, str]:
+def _read_wheel(file: Path | BinaryIO) -> tuple[bytes, str]:
     """Return the wheel's schemas and licence notice. Reading two members avoids unpacking 17,000 files."""
     try:
-        with zipfile.ZipFile(path) as wheel:
+        with zipfile.ZipFile(file) as wheel:
             licences = [name for name in wheel.namelist() if ".dist-info/" in name and name.endswith("/LICENSE")]
             return wheel.read(_SCHEMAS), "".join(wheel.read(name).decode() for name in licences)
     except zipfile.BadZipFile as error:

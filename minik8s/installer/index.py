@@ -1,131 +1,122 @@
-"""Downloads one wheel from pip's index (PEP 503).
-
-pip would first have to be unpacked and compiled, and takes longer for uv's wheel than uv takes for all the others.
-"""
+"""Makes uv follow pip's settings, and downloads the wheels that uv cannot, such as its own."""
 
 import base64
+import configparser
 import contextlib
-import gzip
 import hashlib
 import html
-import http.client
+import io
 import netrc
 import os
+import platform
 import re
 import ssl
 import sys
 import urllib.request
-from collections.abc import Iterator
+from http.client import HTTPException
 from pathlib import Path
-from typing import Any
-from urllib.parse import unquote, urldefrag, urljoin, urlsplit
+from urllib.parse import unquote, urljoin, urlsplit
 
-from minik8s.installer import InstallError
-from minik8s.installer.pipconfig import PipConfig
-from minik8s.util.optional import Platform
-
-_ANCHOR = re.compile(r"""<a\s[^>]*?href=["']([^"']+)["'][^>]*>""", re.IGNORECASE)
-_MACOS_BUNDLE = "/etc/ssl/cert.pem"
-#: Final releases for any Python 3 only.
-_WHEEL = re.compile(r"[\w.]+-(\d+(?:\.\d+)*)-py3-none-([\w.]+)\.whl(?:[?#]|$)")
+_PYPI = "https://pypi.org/simple"
 
 
-def download(config: PipConfig, project: str, versions: tuple[str, str], target: Path) -> None:
-    """Write the project's newest wheel for this machine to ``target``. Raises InstallError.
-
-    ``versions`` has the lowest version that will do, and the first that will not.
-    """
-    parts = urlsplit(config.index_url)
-    page = parts._replace(netloc=parts.netloc.rpartition("@")[2], path=f"{parts.path.rstrip('/')}/{project}/").geturl()
-    try:
-        with _get(config, page) as response:
-            content = response.read()
-            if response.headers.get("Content-Encoding") == "gzip":
-                content = gzip.decompress(content)
-            link = newest(content.decode(errors="replace"), versions, Platform.current())
-            url, fragment = urldefrag(urljoin(response.url, link))
-        if not link:
-            raise ValueError("it has no wheel for this machine")
-        algorithm, _, expected = fragment.partition("=")
-        digest = hashlib.new(algorithm if expected else "sha256")
-        with _get(config, url, "identity") as response, target.open("wb") as file:
-            while chunk := response.read(1 << 20):
-                digest.update(chunk)
-                file.write(chunk)
-        if expected and digest.hexdigest() != expected:
-            raise ValueError(f"the wheel's {algorithm} is not the one that the index gives")
-    except (OSError, EOFError, ValueError, http.client.HTTPException) as error:
-        raise InstallError(f"cannot download {project} from {page}: {error}") from None
+def pip_settings(venv: Path) -> dict[str, str]:
+    """Return the options of ``pip install`` in ``venv``, from the places that pip's "Configuration" page lists."""
+    explicit = os.getenv("PIP_CONFIG_FILE", "")
+    system = [*(os.getenv("XDG_CONFIG_DIRS") or "/etc/xdg").split(":"), "/Library/Application Support"]
+    users = ["~/.pip", f"{os.getenv('XDG_CONFIG_HOME') or '~/.config'}/pip", "~/Library/Application Support/pip"]
+    folders = [*(f"{folder}/pip" for folder in system), "/etc", *([] if os.path.exists(explicit) else users), venv]
+    files = [*(os.path.expanduser(f"{folder}/pip.conf") for folder in folders), explicit]
+    parser = configparser.RawConfigParser()
+    parser.read([] if explicit == os.devnull else files)
+    items = [item for section in ("global", "install") if section in parser for item in parser.items(section)]
+    items += [(name.removeprefix("PIP_"), value) for name, value in os.environ.items() if name.startswith("PIP_")]
+    return {re.sub("^(--)?(default-)?", "", name.lower().replace("_", "-")): value for name, value in items if value}
 
 
-def newest(page: str, versions: tuple[str, str], platform: Platform) -> str:
-    """Return the link to the newest suitable wheel on a project's page, or an empty string."""
-    lowest, limit = map(_numbers, versions)
-    links = {}
-    for anchor in _ANCHOR.finditer(page):
-        wheel = _WHEEL.match(anchor[1].rpartition("/")[2])
-        if wheel and "data-yanked" not in anchor[0] and any(_fits(tag, platform) for tag in wheel[2].split(".")):
-            links[_numbers(wheel[1])] = anchor[1]
-    suitable = [version for version in links if lowest <= version < limit]
-    return html.unescape(links[max(suitable)]) if suitable else ""
+class Index:
+    """pip's sources of packages. Creating it puts pip's settings into the variables that uv and urllib read."""
+
+    def __init__(self, venv: Path) -> None:
+        get = pip_settings(venv).get
+        self.is_off = get("no-index", "").lower() in ("1", "true", "yes", "on", "y", "t")
+        self._indexes = [] if self.is_off else _urls(f"{get('index-url', _PYPI)} {get('extra-index-url', '')}")
+        self._folders = _urls(get("find-links", ""))
+        system = ssl.get_default_verify_paths().cafile or "/etc/ssl/cert.pem" * (sys.platform == "darwin")
+        ca = os.path.expanduser(get("cert") or os.getenv("REQUESTS_CA_BUNDLE") or os.getenv("CURL_CA_BUNDLE") or system)
+        variables = {
+            # Among equal versions uv takes an extra index's, and pip the first's. piwheels' builds have other hashes.
+            "UV_INDEX_URL": "" if self._indexes == [_PYPI] else "".join(self._indexes[-1:]),
+            "UV_EXTRA_INDEX_URL": " ".join(self._indexes[:-1]),
+            "UV_INDEX_STRATEGY": "unsafe-best-match" if self._indexes[1:] else "",
+            "UV_FIND_LINKS": ",".join(self._folders),
+            "UV_CONSTRAINT": " ".join(get("constraint", "").split()),
+            "UV_INSECURE_HOST": " ".join(get("trusted-host", "").split()),
+            "UV_NO_CACHE": "1" if get("no-cache-dir") else "",
+            "UV_HTTP_TIMEOUT": get("timeout") and str(max(30, round(float(get("timeout", 0))))),
+            "SSL_CERT_DIR" if os.path.isdir(ca) else "SSL_CERT_FILE": ca,
+            "SSL_CLIENT_CERT": os.path.expanduser(get("client-cert", "")),
+        }
+        proxy = re.sub(r"^(?!\w+://|$)", "http://", get("proxy", ""))
+        variables |= dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"), proxy)
+        os.environ.update({name: value for name, value in variables.items() if value})
+
+    def download(self, pin: str) -> io.BytesIO:
+        """Return this machine's wheel for a line of the lock file. Raises LookupError if no source has that file."""
+        name, version = pin.split()[0].split("==")
+        system = "macosx" if sys.platform == "darwin" else {"glibc": "manylinux"}.get(platform.libc_ver()[0], "musl")
+        wheel = rf"/{name.replace('-', '_')}-{version}-py3-none-(any|[\w.]*{system}[\w.]*_{platform.machine()})\.whl"
+        problem = "there is no wheel for this machine"
+        for place in [*self._folders, *(f"{index.rstrip('/')}/{name}/" for index in self._indexes)]:
+            try:
+                for link in sorted(link for link in _links(place) if re.search(wheel, link)):
+                    content, _ = _get(link, place)
+                    if f"--hash=sha256:{hashlib.sha256(content).hexdigest()}" in pin.split():
+                        return io.BytesIO(content)
+                    problem = "its wheel has another hash than dependencies.lock gives"
+            except (OSError, HTTPException) as error:
+                problem = f"{re.sub('//[^/]*@', '//', place)}: {error}"
+        raise LookupError(f"cannot download {name}=={version}: {problem}")
 
 
-def _numbers(version: str) -> tuple[int, ...]:
-    return tuple(map(int, version.split(".")))
+def _urls(places: str) -> list[str]:
+    """Return a setting's places as URLs, without local ones that do not exist: pip passes over those."""
+    paths = {place: Path(unquote(re.sub("^file:(//)?", "", place))).expanduser().absolute() for place in places.split()}
+    return [path.as_uri() if path.exists() else url for url, path in paths.items() if path.exists() or _is_remote(url)]
 
 
-def _fits(tag: str, platform: Platform) -> bool:
-    """Return whether a wheel's platform tag suits this machine."""
-    if not tag.endswith(platform.machine):
-        return tag == "any"
-    if sys.platform == "darwin":
-        return tag.startswith("macosx_")
-    if glibc := re.match(r"manylinux_(\d+)_(\d+)_", tag):
-        return (int(glibc[1]), int(glibc[2])) <= platform.glibc
-    return tag.startswith("musllinux") and platform.glibc == (0, 0)
+def _is_remote(url: str) -> bool:
+    return url.startswith(("http://", "https://"))
 
 
-@contextlib.contextmanager
-def _get(config: PipConfig, url: str, encoding: str = "gzip") -> Iterator[Any]:
-    parts = urlsplit(url)
-    if parts.scheme not in ("http", "https"):
-        raise ValueError(f"only pip reads {parts.scheme or 'file'} URLs")
-    proxies = dict.fromkeys(("http", "https"), config.proxy) if config.proxy else None
-    opener = urllib.request.build_opener(
-        urllib.request.ProxyHandler(proxies), urllib.request.HTTPSHandler(context=_tls(config, url))
-    )
-    request = urllib.request.Request(url, headers={"Accept": "text/html, */*;q=0.1", "Accept-Encoding": encoding})
-    if credentials := _credentials(config, url):
-        request.add_unredirected_header("Authorization", f"Basic {base64.b64encode(credentials.encode()).decode()}")
-    with opener.open(request, timeout=config.timeout) as response:
-        yield response
+def _links(place: str) -> list[str]:
+    folder = Path(unquote(urlsplit(place).path))
+    if not _is_remote(place) and folder.is_dir():
+        pages = [link for page in folder.glob("index.html") for link in _links(page.as_uri())]
+        return [*pages, *(file.as_uri() for file in folder.iterdir())]
+    page, url = _get(place, place)
+    return [urljoin(url, html.unescape(link)) for link in re.findall(r"""href=["']([^"'#]+)""", page.decode("latin-1"))]
 
 
-def _tls(config: PipConfig, url: str) -> ssl.SSLContext:
-    """Return a context that verifies the server, unless the user has told pip to trust that host."""
-    parts = urlsplit(url)
+def _get(url: str, place: str) -> tuple[bytes, str]:
+    """Return the content and the final URL. A password in the URL ``place`` is sent only to that server."""
+    url = re.sub("^(https?://)[^/]*@", r"\1", url)
+    target = urlsplit(url)
+    source = urlsplit(place)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    if {parts.hostname, parts.netloc} & set(config.words("trusted-host")):
+    context.load_default_certs()
+    if certificate := os.getenv("SSL_CLIENT_CERT"):
+        context.load_cert_chain(certificate)
+    if {target.hostname, target.netloc} & set(os.getenv("UV_INSECURE_HOST", "").split()):
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
-    elif config.ca_bundle is None:
-        context.load_default_certs()
-        if sys.platform == "darwin" and os.path.exists(_MACOS_BUNDLE):  # python.org's Python comes without any CA
-            context.load_verify_locations(_MACOS_BUNDLE)
-    elif Path(config.ca_bundle).is_dir():
-        context.load_verify_locations(capath=config.ca_bundle)
-    else:
-        context.load_verify_locations(config.ca_bundle)
-    return context
-
-
-def _credentials(config: PipConfig, url: str) -> str:
-    """Return ``user:password`` for this URL's host: those in the index's URL, else in ``~/.netrc``."""
-    index = urlsplit(config.index_url)
-    parts = urlsplit(url)
-    if index.username and (index.scheme, index.hostname, index.port) == (parts.scheme, parts.hostname, parts.port):
-        return f"{unquote(index.username)}:{unquote(index.password or '')}"
+    login = ""
     with contextlib.suppress(OSError, netrc.NetrcParseError):
-        if entry := netrc.netrc(config.environment.get("NETRC")).authenticators(parts.hostname or ""):
-            return f"{entry[0]}:{entry[2]}"
-    return ""
+        login = ":".join((netrc.netrc(os.getenv("NETRC")).authenticators(target.hostname or "") or ())[::2])
+    if source.username and (source.scheme, source.netloc.rpartition("@")[2]) == target[:2]:
+        login = unquote(f"{source.username}:{source.password or ''}")
+    request = urllib.request.Request(url, headers={"Accept": "text/html, */*;q=0.1"})
+    if login:
+        request.add_unredirected_header("Authorization", f"Basic {base64.b64encode(login.encode()).decode()}")
+    with urllib.request.urlopen(request, timeout=int(os.getenv("UV_HTTP_TIMEOUT", 30)), context=context) as response:
+        return response.read(), response.url

@@ -16,12 +16,16 @@ from urllib.parse import urlsplit
 import pytest
 
 from minik8s.apiserver.openapi import descriptions
+from minik8s.installer import lock
 from tests.conftest import REPOSITORY
+from tests.installer import renew
 
 #: Records its call. It waits while the file ``hold`` exists.
 UV = """#!/bin/sh
 [ "$1" != --version ] || { echo uv 0.99.0; exit; }
-echo "$* index=${UV_INDEX_URL-}" >> "$CALLS/uv"
+names=
+while read -r pin || [ -n "$pin" ]; do names="$names ${pin%%==*}"; done
+echo "$*$names index=${UV_INDEX_URL-}" >> "$CALLS/uv"
 while [ -e "$CALLS/hold" ]; do sleep 0.05; done
 """
 _COPIED = (
@@ -29,10 +33,9 @@ _COPIED = (
     "minik8s/util/optional.py", "apiserver/openapi/descriptions.py",
 )  # fmt: skip
 _WRITTEN = {
-    "minik8s/cluster/processes/zygote.py": "import sys\nsys.exit()\n",
     "cli/__main__.py": """
 import sys
-from minik8s.componentbase import optional
+from minik8s.util import optional
 if sys.argv[1] == "needs" and (failure := optional.install_extra(sys.argv[2])):
     sys.exit(failure)
 print("ran", *sys.argv[1:], "in", sys.prefix)
@@ -69,15 +72,19 @@ class Index(ThreadingHTTPServer):
         self.address = f"127.0.0.1:{self.server_port}"
         self.requests = []
         self.pages = {}
+        #: By ``name==version``.
+        self.hashes = {}
         schemas = json.dumps({"$defs": {"Pod": {"description": "A pod."}}})
         self.add("uv", "0.9.0", {"uv-0.9.0.data/scripts/uv": UV})
-        self.add("tiny", "1.0", {"tiny.py": ""})
+        for name in ("tiny", "whale", "page", "tools", "pip"):
+            self.add(name, "1.0", {f"{name}.py": ""})
         self.add("kubernetes_validate", descriptions.VERSION[1:], {descriptions._SCHEMAS: schemas})
 
     def add(self, name, version, files):
         file = f"{name}-{version}-py3-none-any.whl"
         content = self.pages[f"/files/{file}"] = wheel(name, version, files)
         link = f'<a href="../../files/{file}#sha256={hashlib.sha256(content).hexdigest()}">{file}</a>'
+        self.hashes[f"{name.replace('_', '-')}=={version}"] = [f"sha256:{hashlib.sha256(content).hexdigest()}"]
         page = f"/simple/{name.replace('_', '-')}/"
         self.pages[page] = self.pages.get(page, b"") + link.encode()
 
@@ -116,6 +123,11 @@ class Clone:
             (self.path / name).parent.mkdir(parents=True, exist_ok=True)
             (self.path / name).write_text(text)
         (self.path / "mk8s").chmod(0o755)
+        ranges = lock.ranges(self.path)
+        pins = {group: [f"{name}==1.0" for name in names] for group, names in ranges.items()} | {"uv": ["uv==0.9.0"]}
+        pins["dev"].append(f"{descriptions.PACKAGE}=={descriptions.VERSION[1:]}")
+        tables = {"ranges": ranges, "pins": pins, "hashes": index.hashes}
+        (self.path / lock.FILE).write_text("".join(renew._table(name, rows) for name, rows in tables.items()))
         self.bin.mkdir()
         (self.bin / "python3").symlink_to(python)
         for name in ("sh", "readlink", "cmp", "rm", "sleep", "uname"):

@@ -1,4 +1,4 @@
-"""``./mk8s`` and its installer, with the real Python and pip, a local index, and a uv that only records its calls."""
+"""``./mk8s`` and its installer, with the real Python, a local index, and a uv that only records its calls."""
 
 import os
 import shutil
@@ -42,7 +42,7 @@ def python_prints(clone, program):
 def test_the_first_call_installs_from_pips_index_and_later_ones_need_no_network(clone, index):
     stdout, stderr = clone.run("get", "pods", "-l", "a=b c")
     assert stdout == f"ran get pods -l a=b c in {clone.path}/.venv\n"
-    assert "fetching the installer uv" in stderr
+    assert stderr == f"mk8s: installing minik8s (base) into {clone.path}/.venv: this happens once\n"
     [call] = clone.uv_calls()
     assert call.endswith(f" pip tiny index=http://{index.address}/simple")
     metadata = "import importlib.metadata as m; print(m.version('minik8s'), *m.entry_points(group='pytest11').names)"
@@ -65,12 +65,16 @@ def test_an_extra_is_installed_once_when_a_command_asks_and_never_because_of_a_w
     assert clone.installed() == ["tiny"]
     for line in ("needs dashboard", "test", "needs docker", "needs dashboard", "test"):
         assert clone.run(*line.split())[0].startswith(f"ran {line} in")
-    assert clone.installed() == ["tiny", "tiny page", "tiny whale tools"]
+    assert clone.installed() == ["tiny", "tiny page", "tiny whale tools kubernetes-validate"]
 
 
-def test_a_changed_pyproject_and_a_lost_interpreter_reinstall_and_a_moved_clone_does_not(clone):
+def test_a_changed_lock_and_a_lost_interpreter_reinstall_and_a_new_version_or_a_moved_clone_does_not(clone):
     clone.run("status")
-    with open(clone.path / "pyproject.toml", "a") as file:
+    pyproject = clone.path / "pyproject.toml"
+    pyproject.write_text(pyproject.read_text().replace('"1.2"', '"1.3"'))
+    assert clone.run("status")[1] == ""
+    assert python_prints(clone, "import importlib.metadata as m; print(m.version('minik8s'))") == "1.3"
+    with open(clone.path / "dependencies.lock", "a") as file:
         file.write("# changed\n")
     clone.run("status")
     clone.path = clone.path.rename(clone.root / "moved")
@@ -87,6 +91,7 @@ def test_an_environment_of_the_released_launcher_is_up_to_date_from_any_director
     (clone.path / ".venv/bin").mkdir(parents=True)
     clone.tool("../my clone/.venv/bin/python", '#!/bin/sh\necho "$*"\n')
     shutil.copy2(clone.path / "pyproject.toml", clone.path / ".venv/.mk8s-base")
+    shutil.copy2(clone.path / "dependencies.lock", clone.path / ".venv/.mk8s-lock")
     (clone.path / ".venv/.mk8s-root").write_text(f"{clone.path}\n")
     (clone.root / "first").symlink_to("my clone/mk8s")
     (clone.bin / "mk8s").symlink_to(clone.root / "first")
@@ -124,24 +129,28 @@ def test_an_interrupted_installation_is_repaired_by_the_next_call(clone):
     assert ["--reinstall" in call for call in clone.uv_calls()] == [False, True]
 
 
-def test_pip_installs_where_the_mirror_has_no_uv_and_a_failure_is_tried_again(clone, index):
-    del index.pages["/simple/uv/"]
-    page = index.pages.pop("/simple/tiny/")
+def test_a_mirror_without_uv_is_refused_with_the_remedies_and_tried_again(clone, index):
+    page = index.pages.pop("/simple/uv/")
     stdout, stderr = clone.run("status", code=1)
     assert stdout == ""
-    assert "cannot download uv" in stderr
-    assert stderr.endswith("error: pip failed (its message is above)\n")
-    index.pages["/simple/tiny/"] = page
-    assert "Collecting tiny" in clone.run("status")[1]
-    assert python_prints(clone, "import tiny; print(tiny.__name__)") == "tiny"
+    assert f"error: cannot download uv==0.9.0: http://{index.address}/simple/uv/: HTTP Error 404" in stderr
+    assert "put uv on the PATH" in stderr
+    index.pages["/simple/uv/"] = page
+    clone.run("status")
+    assert clone.installed() == ["tiny"]
+
+
+def test_a_cluster_does_without_the_descriptions(clone, index):
+    del index.pages["/simple/kubernetes-validate/"]
+    assert "explain has no descriptions: cannot download kubernetes-validate" in clone.run("status")[1]
 
 
 @pytest.mark.parametrize(
     ("system", "python", "advice"),
     [
-        ("Linux", "#!/bin/sh\nexit 1\n", "and found none; on Debian or Ubuntu: apt install python3,"),
-        ("Linux", OLD_PYTHON.format("3.10"), "found 3.10; install one beside it (Ubuntu 22.04: apt install python3.11"),
-        ("Linux", NEW_PYTHON, "3.15 with glibc 2.39 or newer, and found 3.16; install one beside it"),
+        ("Linux", "#!/bin/sh\nexit 1\n", "and found none; install one (Debian: apt install python3;"),
+        ("Linux", OLD_PYTHON.format("3.10"), "and found 3.10; install one"),
+        ("Linux", NEW_PYTHON, "3.15 with glibc 2.39 or newer, and found 3.16; install one"),
         ("MINGW64_NT-10.0", OLD_PYTHON.format("3.10"), "use WSL 2"),
         ("MSYS_NT-10.0", OLD_PYTHON.format("3.10"), "use WSL 2"),
     ],
@@ -172,7 +181,7 @@ def test_python_3_15_is_the_last_resort_and_needs_a_recent_glibc(clone):
         clone.tool("python3", BUILT_PYTHON.format(sys.executable, "/usr", "").replace("$3", f"{imitation}\n$3"))
 
     install_3_15("2.36")
-    assert "and found 3.15; install one beside it" in clone.run("status", code=1)[1]
+    assert "and found 3.15; install one" in clone.run("status", code=1)[1]
     install_3_15("2.41")
     assert clone.run("status", code=7)[1] == f"{clone.bin}/python3\n"
     (clone.root / "later").mkdir()
@@ -192,7 +201,7 @@ def test_on_macos_a_newer_python_is_found_beyond_the_path(clone):
 @pytest.mark.parametrize("script", ["echo uv 0.12.9", "kill -KILL $$"], ids=["old", "crashing"])
 def test_an_unusable_uv_on_the_path_is_passed_over(clone, script):
     clone.tool("uv", f"#!/bin/sh\n{script}\n")
-    assert "fetching the installer uv" in clone.run("status")[1]
+    clone.run("status")
     assert clone.installed() == ["tiny"]
 
 

@@ -1,4 +1,4 @@
-"""Writes ``dependencies.lock`` with uv: ``python -m minik8s.installer.renew [--upgrade]``.
+"""Writes ``dependencies.lock`` with uv: ``python -m tests.installer.renew [--upgrade]``.
 
 A version that is pinned stays while ``pyproject.toml`` allows it, unless ``--upgrade`` is given.
 """
@@ -9,13 +9,14 @@ import os
 import subprocess
 import sys
 import tempfile
+import tomllib
 from pathlib import Path
 
 from minik8s.checkout import ROOT
-from minik8s.installer import InstallError, lock, packages
-from minik8s.installer.pipconfig import PipConfig
+from minik8s.installer import environment, lock
+from minik8s.installer.index import Index
 
-_HEADER = "# Written by `python -m minik8s.installer.renew`. See docs/reference/dependencies.md.\n"
+_HEADER = "# Written by `python -m tests.installer.renew`. See docs/contributing/dependencies.md.\n"
 #: Newer releases have no wheels for these Macs. The second line of a pair keeps other machines from being held back.
 _OLDER_ON_MACS = [
     "cryptography<49; sys_platform == 'darwin' and platform_machine == 'x86_64'",
@@ -31,16 +32,12 @@ class _Resolver:
     def __init__(self, scratch: Path) -> None:
         venv = Path(sys.prefix)
         # Only the index counts: local wheels and constraints are this machine's own.
-        configured = PipConfig.load(venv)
-        local = ("find-links", "extra-index-url", "constraint")
-        config = PipConfig({k: v for k, v in configured.settings.items() if k not in local}, configured.environment)
-        python = ".".join(map(str, lock.OLDEST_PYTHON))
+        os.environ.update(dict.fromkeys(("PIP_FIND_LINKS", "PIP_EXTRA_INDEX_URL", "PIP_CONSTRAINT"), " "))
         self._scratch = scratch
-        self._environment = {**os.environ, **config.uv_variables(), "UV_PYTHON_DOWNLOADS": "never"}
         self._command = [
-            packages.find_uv(venv, config), "pip", "compile", "-", "--quiet", "--no-config", "--no-header",
-            "--no-annotate", "--universal", f"--python={sys.executable}", f"--python-version={python}",
-            *config.uv_arguments(),
+            environment.find_uv(ROOT, venv, Index(venv)), "pip", "compile", "-", "--quiet", "--no-config",
+            "--no-header", "--no-annotate", "--universal", "--no-python-downloads", f"--python={sys.executable}",
+            "--python-version=3.11",
         ]  # fmt: skip
 
     def resolve(self, requirements: list[str], preferred: list[str]) -> dict[str, list[str]]:
@@ -48,9 +45,9 @@ class _Resolver:
         output = self._scratch / "requirements.txt"
         output.write_text("\n".join(preferred))
         command = [*self._command, "--generate-hashes", f"--output-file={output}"]
-        result = subprocess.run(command, input="\n".join(requirements), env=self._environment, text=True, check=False)
+        result = subprocess.run(command, input="\n".join(requirements), text=True, check=False)
         if result.returncode:
-            raise InstallError("uv failed (its message is above)")
+            raise ValueError("uv failed (its message is above)")
         lines = output.read_text().replace("\\\n", "").splitlines()
         entries = [[part.strip() for part in line.split("--hash=")] for line in lines]
         return {pin: hashes for pin, *hashes in entries}
@@ -59,13 +56,13 @@ class _Resolver:
 def render(ranges: dict[str, list[str]], resolver: _Resolver, earlier: list[str]) -> str:
     """Return the lock file's text. All groups are resolved together first, so that any of them can be combined."""
     all_pins = resolver.resolve([*(line for lines in ranges.values() for line in lines), *_OLDER_ON_MACS], earlier)
-    hashes = {lock.release(pin): digests for pin, digests in all_pins.items()}
+    hashes = {pin.split()[0]: digests for pin, digests in all_pins.items()}
     pins: dict[str, list[str]] = {}
     for group, lines in ranges.items():
         resolved = resolver.resolve([*ranges["base"], *lines, *_OLDER_ON_MACS], list(all_pins))
         pins[group] = [pin for pin in resolved if pin not in pins.get("base", ())]
-        if strays := [pin for pin in resolved if not hashes.get(lock.release(pin))]:
-            raise InstallError(f"{strays[0]} of {group} has no hashes, or another version than with all extras")
+        if strays := [pin for pin in resolved if not hashes.get(pin.split()[0])]:
+            raise ValueError(f"{strays[0]} of {group} has no hashes, or another version than with all extras")
     return _HEADER + _table("ranges", ranges) + _table("pins", pins) + _table("hashes", hashes)
 
 
@@ -75,14 +72,15 @@ def _table(name: str, lists: dict[str, list[str]]) -> str:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m minik8s.installer.renew", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests.installer.renew", description=__doc__)
     parser.add_argument("--upgrade", action="store_true", help="take the newest version of every package")
-    keeps_versions = not parser.parse_args().upgrade and (ROOT / lock.FILE).exists()
+    upgrades = parser.parse_args().upgrade
     try:
-        earlier = [pin for pins in lock.read(ROOT)["pins"].values() for pin in pins] if keeps_versions else []
+        groups = {} if upgrades else tomllib.loads((ROOT / lock.FILE).read_text())["pins"]
+        earlier = [pin for pins in groups.values() for pin in pins]
         with tempfile.TemporaryDirectory() as scratch:
             text = render(lock.ranges(ROOT), _Resolver(Path(scratch)), earlier)
-    except (InstallError, ValueError) as error:
+    except (LookupError, ValueError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     (ROOT / lock.FILE).write_text(text)
