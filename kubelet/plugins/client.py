@@ -9,17 +9,10 @@ import grpc
 import grpc.aio
 
 from minik8s.apimachinery import names
-from minik8s.kubelet.plugins.handler import PluginError, PluginInfo
+from minik8s.kubelet.plugins.handler import DriverError, PluginInfo
 from minik8s.kubelet.plugins.proto import registration_pb2 as registration
 
 _UNCERTAIN_CODES = ("CANCELLED", "DEADLINE_EXCEEDED", "UNAVAILABLE", "RESOURCE_EXHAUSTED", "ABORTED")
-
-
-class DriverError(PluginError):
-    """A call to a driver failed. The message is formatted as Go's gRPC client formats it."""
-
-    #: Whether the driver has answered that the call failed. Otherwise it may still be carrying the call out.
-    is_final = False
 
 
 class PluginConnection:
@@ -54,6 +47,7 @@ class PluginConnection:
             code = "".join(word.capitalize() for word in error.code().name.split("_"))
             failure = DriverError(f"rpc error: code = {code} desc = {error.details()}")
             failure.is_final = error.code().name not in _UNCERTAIN_CODES
+            failure.code = error.code().name
             raise failure from None
 
     async def close(self) -> None:

@@ -27,3 +27,12 @@ class PluginHandler(Protocol):
 
     async def deregister_plugin(self, name: str) -> None:
         """Deregister a plugin whose last socket has disappeared."""
+
+
+class DriverError(PluginError):
+    """A call to a driver failed. The message is formatted as Go's gRPC client formats it."""
+
+    #: Whether the driver has answered that the call failed. Otherwise it may still be carrying the call out.
+    is_final = False
+    #: The name of the gRPC status code, if there is one.
+    code = ""

@@ -29,6 +29,7 @@ class Plugin:
         self.endpoint = kubelet / "plugins" / name / socket
         self.asked: list[tuple[str, Any]] = []
         self.broken: dict[str, str] = {}
+        self.failure_code = grpc.StatusCode.INTERNAL
         self.told: list[Any] = []
         self._servers: list[grpc.aio.Server] = []
         self._folders: list[int] = []
@@ -71,7 +72,7 @@ class Plugin:
         async def answer(request: Any, context: grpc.aio.ServicerContext[Any, Any]) -> Any:
             self.asked.append((name, request))
             if name in self.broken:
-                await context.abort(grpc.StatusCode.INTERNAL, self.broken[name])
+                await context.abort(self.failure_code, self.broken[name])
             given = function(request)
             return gives(**((await given if inspect.isawaitable(given) else given) or {}))
 

@@ -4,7 +4,8 @@ import asyncio
 
 import pytest
 
-from minik8s.kubelet.plugins.client import DriverError, RegistrationClient
+from minik8s.kubelet.plugins.client import RegistrationClient
+from minik8s.kubelet.plugins.handler import DriverError
 
 
 async def test_closing_a_connection_fails_its_calls_without_cancelling_the_caller(tmp_path, monkeypatch):

@@ -9,7 +9,8 @@ from typing import Any
 import grpc.aio
 
 from minik8s.kubelet.cm.devices.proto import devices_pb2 as pb
-from minik8s.kubelet.plugins.client import DriverError, PluginConnection
+from minik8s.kubelet.plugins.client import PluginConnection
+from minik8s.kubelet.plugins.handler import DriverError
 
 log = logging.getLogger(__name__)
 

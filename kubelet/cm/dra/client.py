@@ -8,8 +8,8 @@ import grpc
 
 from minik8s.kubelet.cm.dra.checkpoint import ClaimInfo, Device
 from minik8s.kubelet.cm.dra.proto import dra_pb2 as dra
-from minik8s.kubelet.plugins.client import DriverError, PluginConnection
-from minik8s.kubelet.plugins.handler import PluginError
+from minik8s.kubelet.plugins.client import PluginConnection
+from minik8s.kubelet.plugins.handler import DriverError, PluginError
 
 #: Upstream's ``defaultClientCallTimeout``. A call that times out is retried; all calls are idempotent.
 _SECONDS = 45.0

@@ -4,7 +4,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from minik8s.kubelet.plugins.client import DriverError, PluginConnection
+from minik8s.kubelet.plugins.client import PluginConnection
+from minik8s.kubelet.plugins.handler import DriverError
 from minik8s.kubelet.volumes.csi.proto import csi_pb2 as csi
 
 #: Upstream's ``csiTimeout``. A call that times out is retried; all calls are idempotent.

@@ -114,9 +114,8 @@ class CSIPlugin:
         ``persistent_volume`` is the one bound to ``claim``, or None for an inline volume.
         """
         path = await self._volumes.set_up(pod, volume, persistent_volume, readonly=readonly)
-        if claim and not readonly:  # a read-only mount cannot grow; a pod that writes to the volume expands it
-            self._expander.follow(pod, volume, claim)
-            await self._expander.expand_if_due(pod, volume)  # a program may not start on a full file system
+        if claim:  # a program may not start on a full file system
+            await self._expander.follow(pod, volume, claim, readonly=readonly)
         return path
 
     async def refresh(self, pod: v1.Pod, volume: ReadOnlyObject) -> None:

@@ -19,6 +19,7 @@ from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.container.security import fs_group
 from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.plugins.handler import DriverError
 from minik8s.kubelet.volumes import hostpath, mounting, ownership
 from minik8s.kubelet.volumes.csi import requests
 from minik8s.kubelet.volumes.csi.attachments import Attachments
@@ -41,8 +42,12 @@ log = logging.getLogger(__name__)
 _REPUBLISH_SECONDS = 60.0
 
 
-class _Refused(VolumeError):
-    """A driver has answered that a call failed, and is not still carrying it out."""
+class Refused(VolumeError):
+    """A driver has answered that a call failed, and is not still carrying it out. ``code`` is gRPC's."""
+
+    def __init__(self, message: str, code: str) -> None:
+        super().__init__(message)
+        self.code = code
 
 
 @dataclass
@@ -150,15 +155,15 @@ class CsiVolumes:
             await self._publish(pod, published.spec, published.csi_driver, published.context, mount_point)
         published.published_at = current_world().monotonic()
 
-    async def expand(self, pod: v1.Pod, persistent_volume: Object) -> bool:
-        """Grow the file system to fill its volume.
+    def can_expand(self, persistent_volume: Object) -> bool:
+        """Return whether the volume's driver expands it on the node. Raises VolumeError."""
+        driver, _ = self.drivers.get(persistent_volume["spec"]["csi"]["driver"])
+        return driver.has_capability("EXPAND_VOLUME")
 
-        Return False if the driver has no node expansion. Raises VolumeError.
-        """
+    async def expand(self, pod: v1.Pod, persistent_volume: Object) -> None:
+        """Grow the file system to fill its volume. Raises VolumeError."""
         spec = requests.persistent(persistent_volume, None, meta.name(self._node()), readonly=False)
         driver, root = self.drivers.get(spec.record.driver)
-        if not driver.has_capability("EXPAND_VOLUME"):
-            return False
         fields: dict[str, Any] = {"secrets": await self._secret(spec.expand_secret)}
         if driver.has_capability("STAGE_UNSTAGE_VOLUME"):
             fields["staging_target_path"] = self._driver_path(self._mount_points.staged(spec.record), root)
@@ -169,7 +174,6 @@ class CsiVolumes:
             await _call_driver(
                 driver.expand(spec.record.handle, self._driver_path(mount_point, root), capability, size, **fields)
             )
-        return True
 
     def _record(self, mount_point: MountPoint, record: VolumeData) -> None:
         if mount_point.read() is None:
@@ -297,7 +301,7 @@ class CsiVolumes:
         """
         try:
             await _call_driver(call)
-        except _Refused:
+        except Refused:
             if mount_point.target not in self._never_mounted or not mount_point.is_vacant():
                 raise
 
@@ -312,9 +316,7 @@ def _mount_group(driver: Any, pod: v1.Pod) -> int | None:
 
 
 async def _call_driver(call: "Coroutine[Any, Any, None]") -> None:
-    from minik8s.kubelet.plugins.client import DriverError
-
     try:
         await call
     except DriverError as error:
-        raise (_Refused if error.is_final else VolumeError)(str(error)) from None
+        raise (Refused(str(error), error.code) if error.is_final else VolumeError(str(error))) from None

@@ -5,7 +5,7 @@ import pytest
 from minik8s.kubelet.cm.devices import allocations, manager
 from minik8s.kubelet.cm.devices.proto import devices_pb2 as pb
 from minik8s.kubelet.criapi import Device, Mount
-from minik8s.kubelet.plugins.client import DriverError
+from minik8s.kubelet.plugins.handler import DriverError
 from tests.kubelet.cm.devices.plugin import RESOURCE, DevicePlugin, call, pod_resources
 from tests.kubelet.conftest import state
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import grpc
 import pytest
 
 from minik8s.apimachinery.meta import Object
@@ -41,11 +42,11 @@ async def create_csi_driver(node: Node, driver: NodeDriver, **spec: Any) -> None
     )
 
 
-async def bound(node: Node, driver: NodeDriver, name: str = "data", **source: Any) -> str:
+async def bound(node: Node, driver: NodeDriver, name: str = "data", mode: str = "ReadWriteOnce", **source: Any) -> str:
     """Create a claim bound to a volume of the driver, and return the volume's name."""
     claims, volumes = node.api.resource("v1", "persistentvolumeclaims"), node.api.resource("v1", "persistentvolumes")
     volume_name = f"{node.namespace}-{name}"
-    shared = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
+    shared = {"accessModes": [mode], "storageClassName": ""}
     claim = await claims.create(
         {
             "apiVersion": "v1",
@@ -231,10 +232,68 @@ async def test_expansion_waits_for_a_pod_that_may_write(node: Node, driver: Node
     await node.running("reader")
     assert "NodeExpandVolume" not in methods(driver)
 
+    async def warned() -> bool:
+        kinds = {event["involvedObject"]["kind"] for event in await node.events("FileSystemResizeFailed")}
+        return kinds == {"Pod", "PersistentVolumeClaim"}
+
+    await node.until("the pod and the claim are warned", warned)
+
     await node.create("writer", MOUNTS, **volume())
     await node.running("writer")
     assert methods(driver).count("NodeExpandVolume") == 1
     assert (await claims.get("data", node.namespace))["status"]["capacity"] == {"storage": "1Gi"}
+
+
+@pytest.mark.parametrize("code", ["INTERNAL", "OUT_OF_RANGE", "FAILED_PRECONDITION"])
+async def test_failed_expansion_is_a_condition_of_the_claim(node: Node, driver: NodeDriver, code: str) -> None:
+    await create_csi_driver(node, driver)
+    await bound(node, driver)
+    claims = node.api.resource("v1", "persistentvolumeclaims")
+    status = {"capacity": {"storage": "512Mi"}, "allocatedResourceStatuses": {"storage": "NodeResizePending"}}
+    await claims.patch("data", {"status": status}, node.namespace, subresource="status")
+    driver.broken["NodeExpandVolume"] = "too large"
+    driver.failure_code = grpc.StatusCode[code]
+    await driver.start()
+    await node.start()
+    await node.create("web", MOUNTS, **volume())
+    if code == "INTERNAL":
+        await node.until("it is tried again", lambda: len(driver.calls("NodeExpandVolume")) > 1)
+        assert not node.runtime.sandboxes
+    else:
+        await node.running("web")
+    status = (await claims.get("data", node.namespace))["status"]
+    assert [(each["type"], "too large" in each["message"]) for each in status["conditions"]] == [
+        ("NodeResizeError", True)
+    ]
+    stage = "NodeResizeInfeasible" if code == "OUT_OF_RANGE" else "NodeResizeInProgress"
+    assert status["allocatedResourceStatuses"] == {"storage": stage}
+    if code == "INTERNAL":
+        driver.broken.clear()
+        await node.running("web")
+        status = (await claims.get("data", node.namespace))["status"]
+        assert (status["capacity"], status.get("conditions") or []) == ({"storage": "1Gi"}, [])
+
+
+async def test_each_node_expands_a_volume_for_many_nodes(node: Node, driver: NodeDriver, monkeypatch) -> None:
+    monkeypatch.setattr("minik8s.kubelet.volumes.csi.expansion._POLL_SECONDS", 0.1)
+    await create_csi_driver(node, driver)
+    await bound(node, driver, mode="ReadWriteMany")
+    claims = node.api.resource("v1", "persistentvolumeclaims")
+    await claims.patch("data", {"status": {"capacity": {"storage": "512Mi"}}}, node.namespace, subresource="status")
+    volumes = node.api.resource("v1", "persistentvolumes")
+    await volumes.patch(f"{node.namespace}-data", {"spec": {"capacity": {"storage": "512Mi"}}})
+    await driver.start()
+    await node.start()
+    await node.create("web", MOUNTS, **volume())
+    await node.running("web")
+    assert not driver.calls("NodeExpandVolume")
+    # Another node finishes the expansion before this one looks.
+    await claims.patch("data", {"status": {"capacity": {"storage": "1Gi"}}}, node.namespace, subresource="status")
+    await volumes.patch(f"{node.namespace}-data", {"spec": {"capacity": {"storage": "1Gi"}}})
+    await node.until(
+        "this node expands it too",
+        lambda: 1 << 30 in [call.capacity_range.required_bytes for call in driver.calls("NodeExpandVolume")],
+    )
 
 
 async def test_inline_ephemeral_volume_is_published(node: Node, driver: NodeDriver) -> None:
