@@ -104,7 +104,7 @@ class Kubelet:
     """The node agent.
 
     ``runtime`` must not be started yet; ``root`` says whether this kubelet may mount file systems. With
-    ``secrets_in_memory``, secret volumes are tmpfs mounts if the runtime can see them.
+    ``secrets_in_memory``, secret volumes stay off the disk.
 
     Each manager receives only objects that were built before it. ``NodeState`` and ``PodWorkers`` come first because
     most managers report through them. The parts that depend on the runtime's version and features are built once it
@@ -125,10 +125,12 @@ class Kubelet:
         self.client = client
         self.runtime = runtime
         self.images = images
+        self._root = root
         self._secrets_in_memory = secrets_in_memory
         self.cidr = options.pod_cidr
         self.pods_taken = False
         self._sources_ready = False
+        self._node_at_start: v1.Node = {}
         self._cidr_task: asyncio.Task[None] | None = None
 
         self.layout = Layout(options.root_dir)
@@ -277,6 +279,7 @@ class Kubelet:
         )
         settings.limit_propagation = partial(propagation.limit, is_native=options.runtime_endpoint.startswith("native"))
         settings.grants_network_rights = os.geteuid() == 0 or is_docker(options.runtime_endpoint)
+        settings.has_pod_network = _has_pod_network(options.runtime_endpoint)
         return settings
 
     def _build_node_reporting(self) -> None:
@@ -379,7 +382,9 @@ class Kubelet:
             resizer=resizer,
         )
         return (
-            PodDispatcher(workers, self.status_manager, make_worker, self._admit, record_event, self.static.gone),
+            PodDispatcher(
+                workers, self.status_manager, make_worker, self._admit, record_event, self.static.gone, self._readmit
+            ),
             Housekeeping(cache, stopper, self.volumes, self.devices, layout, workers.uids),
             ShutdownServer(runtime, cache, stopper, workers, self.status_manager, layout.ready_containers),
         )
@@ -419,8 +424,11 @@ class Kubelet:
     async def _run_managers(self) -> None:
         """Start the runtime and static pods, which need no API server, then run all managers."""
         await self._start_runtime()
-        if self._secrets_in_memory:
-            self.volumes.keep_secrets_in_memory(self.options.runtime_endpoint)
+        if not self.node_state.features.mounts_volumes:
+            self.volumes.withhold_secrets()
+        elif self._secrets_in_memory:
+            may_mount = self._root or netns.can_configure()  # a rootless cluster may, in its user namespace
+            self.volumes.keep_secrets_in_memory(self.options.runtime_endpoint, may_mount=may_mount)
         if self.layout.on_disk and self.layout.volume_owners.exists() and not has_one_id():
             await asyncio.to_thread(handover.hand_over, self.layout)
         await self.cache.relist()
@@ -460,7 +468,7 @@ class Kubelet:
         await first_failure(*background, self._register_and_run(dispatcher, housekeeping))
 
     async def _register_and_run(self, dispatcher: PodDispatcher, housekeeping: Housekeeping) -> None:
-        await self.registration.register(self._resume_pod_network)
+        self._node_at_start = await self.registration.register(self._resume_pod_network)
         self._record_node_event("Normal", "Starting", "Starting kubelet.")
         await first_failure(
             self.registration.run(),
@@ -496,13 +504,18 @@ class Kubelet:
     # --- admission ----------------------------------------------------------------------------------------------
 
     def _admit(self, pod: v1.Pod, others: list[v1.Pod]) -> admission.Rejection | None:
-        return self._check_node_fit(pod, others) or (self.cpus.admit(pod) if self.cpus is not None else None)
-
-    def _check_node_fit(self, pod: v1.Pod, others: list[v1.Pod]) -> admission.Rejection | None:
-        """Run the admission checks in order. A critical pod that lacks resources preempts others instead."""
         node = self._api_pods.node() or self.node_state.node  # the node informer may lag behind
         rejection = self.shutdown.admit() if self.shutdown is not None else None
-        rejection = rejection or self.evictions.admit(pod) or self.options.sysctls.refuse(pod)
+        rejection = rejection or self.evictions.admit(pod) or self._check_node_fit(pod, node, others)
+        return rejection or (self.cpus.admit(pod) if self.cpus is not None else None)
+
+    def _readmit(self, pod: v1.Pod, others: list[v1.Pod]) -> admission.Rejection | None:
+        """Check a pod that an earlier kubelet has started. The informer's Node may still be that kubelet's."""
+        return self._check_node_fit(pod, self._node_at_start, others)
+
+    def _check_node_fit(self, pod: v1.Pod, node: v1.Node, others: list[v1.Pod]) -> admission.Rejection | None:
+        """Check the sysctls and predicates. A critical pod that lacks resources preempts others instead."""
+        rejection = self.options.sysctls.refuse(pod)
         if rejection or not node:
             return rejection
         node = self._device_plugins.for_admission(node)
@@ -575,6 +588,12 @@ class Kubelet:
         self.events.event(pod, type_, reason, message, field_path=field_path(pod, container))
 
 
+def _has_pod_network(endpoint: str) -> bool:
+    if endpoint.startswith("native"):
+        return netns.can_configure()
+    return not is_docker(endpoint) or has_root() or containerized.is_enabled()
+
+
 def _cni_configurations(options: Options) -> str:
     return options.cni_conf_dir or (cnifiles.CONFIGURATIONS if options.disable_default_cni else "")
 
@@ -640,6 +659,5 @@ async def run(options: Options, world: World = MACHINE) -> int:
         images = HostFollower(images, options.runtime_endpoint)
     async with Client(config, user_agent=f"kubelet/{BUILD}", http2=True) as client:
         is_root = has_root() or containerized.is_enabled()
-        may_mount = is_root or netns.can_configure()  # a rootless cluster may, in its user namespace
-        await Kubelet(options, client, runtime, images, root=is_root, secrets_in_memory=may_mount).run()
+        await Kubelet(options, client, runtime, images, root=is_root, secrets_in_memory=True).run()
     return 0

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from minik8s.apimachinery import v1
 from minik8s.kubelet.container import spec
-from minik8s.kubelet.criapi import DNSConfig
+from minik8s.kubelet.criapi import DNSConfig, RuntimeServiceError
 from minik8s.net import resolvconf
 
 _MAX_LABEL = 63
@@ -98,15 +98,25 @@ def write_hosts(path: Path, text: str) -> None:
     path.chmod(0o644)
 
 
-def host_dns(path: str) -> DNSConfig:
-    """Parse the host's resolv.conf. An empty ``path`` gives an empty configuration."""
-    config = DNSConfig()
+def _directives(path: str) -> list[list[str]]:
+    """Return the words of each line of a resolv.conf; none if there is no such file."""
     try:
         lines = Path(path).read_text(errors="replace").splitlines() if path else []
     except OSError:
-        return config
-    for line in lines:
-        keyword, *values = line.split() or [""]
+        return []
+    return [words for line in lines if (words := line.split())]
+
+
+def check_resolv_conf(path: str) -> None:
+    """Raise RuntimeServiceError if the host's resolv.conf is malformed. As upstream, no pod then gets a sandbox."""
+    if ["nameserver"] in _directives(path):
+        raise RuntimeServiceError(f"nameserver list is empty: remove the nameserver line without an address in {path}")
+
+
+def host_dns(path: str) -> DNSConfig:
+    """Parse the host's resolv.conf. An empty ``path`` gives an empty configuration."""
+    config = DNSConfig()
+    for keyword, *values in _directives(path):
         if keyword == "nameserver":
             config.servers += values[:1]
         elif keyword == "search":  # systemd-resolved writes "search ."

@@ -5,6 +5,7 @@ import zlib
 import orjson
 
 from minik8s.apimachinery import v1
+from minik8s.kubelet import migrations
 from minik8s.kubelet.criapi import Container, PodSandbox
 
 POD_NAME = "io.kubernetes.pod.name"
@@ -14,11 +15,11 @@ CONTAINER_NAME = "io.kubernetes.container.name"
 
 HASH = "io.kubernetes.container.hash"
 RESOURCES = "minik8s.io/container.resources"
-#: Its memory limits hold even without cgroups. A container of release 0.7.0 lacks this, and may be far above them.
-MEMORY_LIMITED = "minik8s.io/container.memoryLimited"
 RESTART_COUNT = "io.kubernetes.container.restartCount"
 TERMINATION_MESSAGE_PATH = "io.kubernetes.container.terminationMessagePath"
 TERMINATION_MESSAGE_POLICY = "io.kubernetes.container.terminationMessagePolicy"
+#: For a volume at that path: as JSON, the directory of the volume and the file's path below it.
+TERMINATION_MESSAGE_VOLUME = "minik8s.io/container.terminationMessageVolume"
 PRE_STOP = "io.kubernetes.container.preStopHandler"
 GRACE_PERIOD = "io.kubernetes.pod.terminationGracePeriod"
 
@@ -52,7 +53,7 @@ def container_annotations(pod: v1.Pod, container: v1.Container, restart_count: i
     annotations = {
         HASH: container_hash(container),
         RESOURCES: orjson.dumps(container.get("resources") or {}).decode(),
-        MEMORY_LIMITED: "true",
+        **migrations.CONTAINER_ANNOTATIONS,
         RESTART_COUNT: str(restart_count),
         TERMINATION_MESSAGE_PATH: container.get("terminationMessagePath") or "/dev/termination-log",
         TERMINATION_MESSAGE_POLICY: container.get("terminationMessagePolicy") or "File",

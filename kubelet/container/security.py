@@ -1,5 +1,6 @@
 """Merges pod and container security contexts into the runtime's form."""
 
+import re
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -13,6 +14,9 @@ from minik8s.kubelet.container.spec import full_name
 from minik8s.kubelet.criapi import MASKED_PATHS, READONLY_PATHS, Image, SecurityContext
 
 _MAX_USER_ID = 2**31 - 1
+#: A sensitivity or a range of them, and categories. containerd checks it also on a machine without SELinux.
+_CATEGORIES = r"c[0-9]{1,4}(\.c[0-9]{1,4})?"
+_SELINUX_LEVEL = rf"s[0-9](-s[0-9])?(:{_CATEGORIES}(,{_CATEGORIES})*)?"
 _APPARMOR_ANNOTATION = "container.apparmor.security.beta.kubernetes.io/"
 
 
@@ -49,6 +53,8 @@ def security_context(
     seccomp = context.get("seccompProfile") or {"type": "RuntimeDefault" if seccomp_default else "Unconfined"}
     unmasked = context.get("procMount") == "Unmasked"
     pod_context = pod["spec"].get("securityContext") or {}
+    _check_selinux_level(pod_context)
+    _check_selinux_level(context)
     group = fs_group(pod)
     capabilities = context.get("capabilities") or {}
     groups = [] if group is None else [group]
@@ -68,6 +74,12 @@ def security_context(
         masked_paths=[] if unmasked else _masked_paths(),
         readonly_paths=[] if unmasked else list(READONLY_PATHS),
     )
+
+
+def _check_selinux_level(context: ReadOnlyObject) -> None:
+    level = (context.get("seLinuxOptions") or {}).get("level")
+    if level and not re.fullmatch(_SELINUX_LEVEL, level):
+        raise config_error(f"the format of seLinuxOptions.level {level!r} is not correct: write it like s0:c123,c456")
 
 
 def with_image_user(security: SecurityContext, image: Image) -> SecurityContext:

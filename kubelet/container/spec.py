@@ -6,6 +6,8 @@ from minik8s.api import restarts as rules
 from minik8s.api.podresources import is_sidecar as is_sidecar
 from minik8s.apimachinery import v1
 
+CONFIG_SOURCE = "kubernetes.io/config.source"
+CONFIG_SEEN = "kubernetes.io/config.seen"
 _SYSTEM_CRITICAL_PRIORITY = 2_000_000_000
 _DEFAULT_GRACE_SECONDS = 30
 
@@ -110,6 +112,11 @@ def field_path(pod: v1.Pod, container: v1.Container) -> str:
     if any(c["name"] == name for c in ephemeral_containers(pod)):
         return f"spec.ephemeralContainers{{{name}}}"
     return f"spec.containers{{{name}}}"
+
+
+def termination_message_path(container: v1.Container) -> str:
+    path = container.get("terminationMessagePath") or "/dev/termination-log"
+    return path if path.startswith("/") else f"/{path}"
 
 
 def termination_grace(pod: v1.Pod) -> int:

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from minik8s.apimachinery import quantity, v1
-from minik8s.kubelet import endings
+from minik8s.kubelet import endings, migrations
 from minik8s.kubelet.container import labels, resources
 from minik8s.kubelet.cri.native import usage
 from minik8s.kubelet.criapi import ContainerStatus, ProcessLookup, RuntimeFeatures, RuntimeService, RuntimeServiceError
@@ -88,7 +88,7 @@ class OomKiller:
         """Return the limits of running containers, each pod's last. Those that an earlier release started have none."""
         running = defaultdict(list)
         for container in self._cache.running():
-            if labels.MEMORY_LIMITED in container.annotations:
+            if migrations.is_memory_limited(container):
                 running[labels.pod_uid(container)].append(container)
         budgets = []
         for pod in self._pods() if running else ():

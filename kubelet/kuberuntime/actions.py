@@ -188,7 +188,7 @@ def _compute_init_actions(pod: v1.Pod, observed: ObservedPod, probes: ResultsMan
         done = False
         if is_sidecar:
             done = _compute_sidecar_actions(container, i, status, probes, actions, to_start)
-        elif _has_succeeded(pod, container, status):
+        elif _has_succeeded(status):
             done = True
         elif status.state is not ContainerState.RUNNING:
             # A container is still CREATED if the kubelet was killed between create and start.
@@ -206,20 +206,17 @@ def _compute_init_actions(pod: v1.Pod, observed: ObservedPod, probes: ResultsMan
     return initialized
 
 
-def _has_succeeded(pod: v1.Pod, container: v1.Container, status: ContainerStatus) -> bool:
-    """Return whether an init container has done its work.
-
-    One that exits with 0 after the OOM killer has taken one of its processes runs again, if its policy allows that.
-    """
-    is_retried = status.reason == "OOMKilled" and spec.restarts(pod, container, 0)
-    return status.state is ContainerState.EXITED and status.exit_code == 0 and not is_retried
+def _has_succeeded(status: ContainerStatus) -> bool:
+    """Return whether an init container has done its work. After an OOM kill it has not, whatever its exit code."""
+    return status.state is ContainerState.EXITED and status.exit_code == 0 and status.reason != "OOMKilled"
 
 
 def _prepare_init_retry(pod: v1.Pod, container: v1.Container, status: ContainerStatus, actions: PodActions) -> bool:
     """Return whether an init container that neither runs nor has succeeded may be started. If not, kill the pod."""
     if status.state is ContainerState.CREATED:
         return True
-    if not spec.restarts(pod, container, status.exit_code or 1):
+    exit_code = status.exit_code if status.state is ContainerState.EXITED else status.exit_code or 1
+    if not spec.restarts(pod, container, exit_code):
         actions.kill_pod = True
         actions.init = []
         return False

@@ -3,8 +3,10 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
+import orjson
+
 from minik8s.apimachinery import v1
-from minik8s.kubelet import sysctls
+from minik8s.kubelet import migrations, sysctls
 from minik8s.kubelet.cm import hugepages
 from minik8s.kubelet.container import dns as pod_dns
 from minik8s.kubelet.container import labels, spec
@@ -48,6 +50,7 @@ class NodeSettings:
     features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
     limit_propagation: Callable[[Mount], Mount] = lambda mount: mount  # to what the runtime would accept
     grants_network_rights: bool = True  # the capabilities of a hostNetwork pod apply to the node's network
+    has_pod_network: bool = False  # the runtime gives an address to each pod that is not on the host network
 
 
 def sandbox_config(pod: v1.Pod, node: NodeSettings, attempt: int) -> PodSandboxConfig:
@@ -63,7 +66,7 @@ def sandbox_config(pod: v1.Pod, node: NodeSettings, attempt: int) -> PodSandboxC
         dns_config=pod_dns.pod_dns(pod, node.dns),
         port_mappings=port_mappings(pod),
         labels=labels.sandbox_labels(pod),
-        annotations=dict(meta.get("annotations") or {}),
+        annotations={**(meta.get("annotations") or {}), **migrations.SANDBOX_ANNOTATIONS},
         privileged=any((c.get("securityContext") or {}).get("privileged") for c in spec.every_container(pod)),
         sysctls={sysctls.dotted(s["name"]): s["value"] for s in security.get("sysctls") or []},
         pids_limit=node.pids_limit,
@@ -84,11 +87,14 @@ def sandbox_config(pod: v1.Pod, node: NodeSettings, attempt: int) -> PodSandboxC
 
 
 def port_mappings(pod: v1.Pod) -> list[PortMapping]:
-    """Return the pod's host port mappings. A pod on the host network needs none."""
+    """Return the pod's host port mappings. A pod on the host network needs none.
+
+    As upstream, a sidecar's ``hostPort`` is reserved by admission, but not forwarded.
+    """
     if spec.is_host_network(pod):
         return []
     mappings = []
-    for container in (*filter(spec.is_sidecar, spec.init_containers(pod)), *spec.containers(pod)):
+    for container in spec.containers(pod):
         for port in container.get("ports") or []:
             if port.get("hostPort"):
                 protocol = port.get("protocol") or "TCP"
@@ -117,15 +123,17 @@ def container_config(
     name = container["name"]
     uid = pod["metadata"]["uid"]
     budget = SizeBudget()
-    mounts = [*volume_mounts]
-    targets = {m.container_path for m in mounts}
-    if "/etc/hosts" not in targets:
+    message_path = spec.termination_message_path(container)
+    mounts = [mount for mount in volume_mounts if mount.container_path != message_path]
+    if all(mount.container_path != "/etc/hosts" for mount in mounts):
         mounts.append(Mount("/etc/hosts", str(node.layout.etc_hosts(uid))))
-    message_path = container.get("terminationMessagePath") or "/dev/termination-log"
-    if not message_path.startswith("/"):
-        message_path = f"/{message_path}"
-    if message_path not in targets:
-        mounts.append(Mount(message_path, str(node.layout.termination_message(uid, name, attempt))))
+    mounts.append(Mount(message_path, str(node.layout.termination_message(uid, name, attempt))))
+    annotations = labels.container_annotations(pod, container, attempt)
+    # As upstream, the kubelet's file covers a volume at its path, and yet the message is read from that volume.
+    if covered := next((mount for mount in volume_mounts if mount.container_path == message_path), None):
+        root = covered.volume or covered.host_path
+        source = [root, covered.host_path.removeprefix(root)]
+        annotations[labels.TERMINATION_MESSAGE_VOLUME] = orjson.dumps(source).decode()
     _require_absolute_paths(container)
     resources = linux_resources(pod, container, node.memory_capacity)
     resources.hugepage_limits = hugepages.limits({**limits(pod["spec"]), **limits(container)}, node.allocatable)
@@ -141,7 +149,7 @@ def container_config(
         devices=devices or [],
         cdi_devices=node.cdi_devices(pod, container),
         labels=labels.container_labels(pod, container),
-        annotations=labels.container_annotations(pod, container, attempt),
+        annotations=annotations,
         log_path=log_path(name, attempt),
         stdin=bool(container.get("stdin")),
         stdin_once=bool(container.get("stdinOnce")),

@@ -10,7 +10,7 @@ class Interrupted(Exception):
 
 
 class Interruptible:
-    """Awaits long steps (a pull, a hook) that must end at once when the pod is to be terminated.
+    """Awaits long steps (a pull, a mount) that must end at once when the pod is to be terminated.
 
     Like ``asyncio.timeout``, it runs a step in the caller's task and interrupts it by cancelling that task.
     """

@@ -9,12 +9,19 @@ from functools import partial
 from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import v1
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.kubelet import unwanted
+from minik8s.kubelet import migrations, unwanted
 from minik8s.kubelet.container import dns, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure, Failure
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri import podfiles
-from minik8s.kubelet.criapi import ContainerStatus, PodSandboxConfig, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import (
+    ContainerStatus,
+    PodSandboxConfig,
+    PodSandboxStatus,
+    RuntimeService,
+    RuntimeServiceError,
+    SandboxState,
+)
 from minik8s.kubelet.events import RecordEvent, node_reference
 from minik8s.kubelet.kuberuntime import containerconfig, limitations, podlimits
 from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions
@@ -82,8 +89,13 @@ class KubeRuntimeManager:
         ``before_containers`` is awaited when a sandbox has its addresses, and is about to get its first container.
         """
         uid = pod["metadata"]["uid"]
+        if detached := self._sandbox_without_address(pod):
+            await self._cache.refresh(detached.id)  # the runtime may have learnt its address with the pod CIDR
         observed = self._cache.pod(uid)
-        actions = compute_pod_actions(pod, observed, self._probes)
+        usable = observed
+        if detached := self._sandbox_without_address(pod):
+            usable = replace(observed, sandboxes=[replace(detached, state=SandboxState.NOTREADY)])
+        actions = compute_pod_actions(pod, usable, self._probes)
         if actions.is_empty:
             return None
         if actions.reset:
@@ -116,6 +128,16 @@ class KubeRuntimeManager:
         starting = self._start(pod, actions, failed, interruptible, before_containers)
         creates_user_namespace = actions.create_sandbox and pod["spec"].get("hostUsers") is False
         return await (_count_user_namespaced(starting) if creates_user_namespace else starting)
+
+    def _sandbox_without_address(self, pod: v1.Pod) -> PodSandboxStatus | None:
+        """Return the pod's sandbox if it is ready but detached, as after a kubelet was killed while creating it."""
+        are_plain_processes = not self._node.features.mounts_volumes
+        if are_plain_processes or not self._node.has_pod_network or spec.is_host_network(pod):
+            return None
+        sandbox = self._cache.pod(pod["metadata"]["uid"]).sandbox
+        if sandbox is None or sandbox.state is not SandboxState.READY or sandbox.ips or migrations.is_exempt(sandbox):
+            return None
+        return sandbox
 
     async def _drop_old_sandboxes(self, pod: v1.Pod) -> None:
         try:
@@ -190,6 +212,7 @@ class KubeRuntimeManager:
     async def _create_sandbox(self, pod: v1.Pod, config: PodSandboxConfig, interruptible: Interruptible) -> str:
         try:
             _check_hostname(pod, config.hostname)
+            dns.check_resolv_conf(self._node.dns.resolv_conf)
             podlimits.require(pod, self._node)
             await self._classes.check(pod)  # raises unless the pod's RuntimeClass can run here
             with unwanted.dropped_by(interruptible.check), self._cache.creating_sandbox(config.metadata.uid):
@@ -268,6 +291,8 @@ def _why_replaced(observed: ObservedPod) -> str:
     """Say why a pod needs a new sandbox. The CRI gives no reason for the end of one."""
     if observed.sandbox is None:
         return "the last one has vanished from the container runtime"
+    if observed.ready_sandboxes == [observed.sandbox]:
+        return "the last one has no address"
     if observed.ready_sandboxes:
         return "the container runtime has a ready one that is not the latest"
     return f"the container runtime reports that the last one, {observed.sandbox.id[:13]}, has stopped"

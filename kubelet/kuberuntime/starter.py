@@ -158,7 +158,7 @@ class ContainerStarter:
             if started.user and has_one_id():
                 handover.record(self._layout, pod, name, config.mounts, started.user)
         record_event("Normal", "Started", "Container started")
-        await self._run_post_start_hook(pod, container, container_id, record_event, interruptible)
+        await self._run_post_start_hook(pod, container, container_id, record_event)
         await self._stopper.drop_old_runs(uid, name)
         if attempt > 1:
             self._stopper.drop_old_logs(pod, name)
@@ -206,15 +206,13 @@ class ContainerStarter:
         container: v1.Container,
         container_id: str,
         record_event: Callable[[str, str, str], None],
-        interruptible: Interruptible,
     ) -> None:
+        """Run the hook to its end. As upstream, a pod that must terminate meanwhile waits for that."""
         handler = (container.get("lifecycle") or {}).get("postStart")
         if not handler:
             return
         try:
-            if warning := await interruptible(
-                self._hooks.run(handler, pod["metadata"]["uid"], container, container_id)
-            ):
+            if warning := await self._hooks.run(handler, pod["metadata"]["uid"], container, container_id):
                 self._record_event(pod, "Warning", HTTP_FALLBACK, warning)
         except HookFailed as error:
             record_event("Warning", "FailedPostStartHook", f"PostStartHook failed: {error}")

@@ -92,7 +92,7 @@ class ContainerStopper:
             if isinstance(result, BaseException):
                 raise result
 
-    async def stop_briefly(self, pod: v1.Pod, observed: ObservedPod) -> None:
+    async def stop_briefly(self, pod: v1.Pod | None, observed: ObservedPod) -> None:
         """Stop every running container at once, with no preStop hook and the shortest time to handle its signal."""
         for container in observed.running:
             endings.record(self._layout, container, EndedBy.KUBELET)

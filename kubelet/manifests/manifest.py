@@ -18,10 +18,9 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import by_kind
 from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_yaml
+from minik8s.kubelet.container.spec import CONFIG_SEEN, CONFIG_SOURCE
 
 HASH = "kubernetes.io/config.hash"
-SOURCE = "kubernetes.io/config.source"
-SEEN = "kubernetes.io/config.seen"
 
 _TOLERATE_NO_EXECUTE = {"operator": "Exists", "effect": "NoExecute"}
 
@@ -70,7 +69,7 @@ def _static_pod(value: Object, source: str, location: str, node: str, now: str) 
     # Any change to the manifest gives a new UID, and so a new pod.
     origin = f"host:{node}file:{location}" if source == "file" else f"url:{location}"
     uid = hashlib.sha256(orjson.dumps(decoded, option=orjson.OPT_SORT_KEYS) + origin.encode()).hexdigest()[:32]
-    annotations = {**(meta.get("annotations") or {}), HASH: uid, SOURCE: source, SEEN: now}
+    annotations = {**(meta.get("annotations") or {}), HASH: uid, CONFIG_SOURCE: source, CONFIG_SEEN: now}
     pod: Object = {
         "apiVersion": "v1",
         "kind": "Pod",

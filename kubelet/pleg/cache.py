@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from minik8s.api.endedby import EndedBy
-from minik8s.kubelet import endings
+from minik8s.kubelet import endings, migrations
 from minik8s.kubelet.container.labels import pod_uid
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import (
@@ -119,6 +119,9 @@ class PLEG:
             if pod_uid(status) in creating | self._creating:
                 return
             status = replace(status, ips=self._sandboxes.get(sandbox_id, status).ips)
+        if len(status.ips) > 1 and not migrations.is_exempt(status):  # the node's first family comes first
+            is_ipv6 = ":" in self._node_ips[0]
+            status = replace(status, ips=sorted(status.ips, key=lambda ip: (":" in ip) != is_ipv6))
         self._sandboxes[sandbox_id] = status
         self._ids.setdefault(pod_uid(status), set()).add(sandbox_id)
         if previous is None or previous.state is not status.state or previous.ips != status.ips:

@@ -1,9 +1,21 @@
 """Reads a container's termination message from its message file or the tail of its log."""
 
 import logging
+import os
+import stat
 from pathlib import Path
 
-from minik8s.kubelet.container.labels import TERMINATION_MESSAGE_POLICY, container_name, pod_uid, restart_count
+import orjson
+
+from minik8s.kubelet.container.labels import (
+    TERMINATION_MESSAGE_POLICY,
+    TERMINATION_MESSAGE_VOLUME,
+    container_name,
+    pod_uid,
+    restart_count,
+)
+from minik8s.kubelet.containerized import on_host
+from minik8s.kubelet.cri.shim import paths
 from minik8s.kubelet.criapi import ContainerStatus
 from minik8s.kubelet.layout import Layout
 
@@ -25,7 +37,15 @@ def message(layout: Layout, container: ContainerStatus) -> str:
     attempt = restart_count(container)
     if not uid:
         return container.message
-    text = _read(layout.termination_message(uid, name, attempt))
+    try:
+        if source := container.annotations.get(TERMINATION_MESSAGE_VOLUME):
+            text = _read_in_volume(*orjson.loads(source))
+        else:
+            text = _read(layout.termination_message(uid, name, attempt))
+    except FileNotFoundError:
+        text = ""
+    except OSError as error:
+        text = f"Error on reading termination message: {error.strerror}"
     policy = container.annotations.get(TERMINATION_MESSAGE_POLICY, "File")
     has_failed = container.exit_code != 0 and container.reason != "ContainerCannotRun"
     if not text and policy == "FallbackToLogsOnError" and has_failed:
@@ -34,15 +54,20 @@ def message(layout: Layout, container: ContainerStatus) -> str:
 
 
 def _read(path: Path) -> str:
+    with path.open("rb") as file:
+        size = file.seek(0, 2)
+        file.seek(max(0, size - _MAX_MESSAGE))
+        return file.read(_MAX_MESSAGE).decode(errors="replace")
+
+
+def _read_in_volume(volume: str, path: str) -> str:
+    """Read a regular file of a volume. A pod may have replaced it, so follow no symlink and open no FIFO."""
+    with on_host():
+        descriptor = paths.beneath(volume, path)
     try:
-        with path.open("rb") as file:
-            size = file.seek(0, 2)
-            file.seek(max(0, size - _MAX_MESSAGE))
-            return file.read().decode(errors="replace")
-    except FileNotFoundError:
-        return ""
-    except OSError as error:
-        return f"Error on reading termination message: {error.strerror}"
+        return _read(Path(paths.by_descriptor(descriptor))) if stat.S_ISREG(os.fstat(descriptor).st_mode) else ""
+    finally:
+        os.close(descriptor)
 
 
 def _log_tail(path: Path) -> str:

@@ -7,6 +7,7 @@ from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import condition_is_true
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler
+from minik8s.kubelet import migrations
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.events import RecordEvent
@@ -29,8 +30,8 @@ class PodSource(Protocol):
 class PodDispatcher:
     """Gives each pod a worker, created by ``make_worker(pod, on_gone)``.
 
-    ``admit(pod, others)`` returns why the node rejects a pod, or None. ``on_gone(pod)`` is called once a pod is
-    fully cleaned up.
+    ``admit(pod, others)`` returns why the node rejects a pod, or None. ``readmit`` does so for a pod that an
+    earlier kubelet has started. ``on_gone(pod)`` is called once a pod is fully cleaned up.
     """
 
     def __init__(
@@ -41,20 +42,22 @@ class PodDispatcher:
         admit: Callable[[v1.Pod, list[v1.Pod]], Rejection | None],
         record_event: RecordEvent,
         on_gone: Callable[[v1.Pod], None],
+        readmit: Callable[[v1.Pod, list[v1.Pod]], Rejection | None] = lambda pod, others: None,
     ) -> None:
         self._workers = workers
         self._status_manager = status_manager
         self._make_worker = make_worker
         self._admit = admit
+        self._readmit = readmit
         self._record_event = record_event
         self._on_gone = on_gone
 
     def follow(self, pods: PodSource) -> None:
-        """Start a worker for each pod of the source, oldest first, and subscribe to the source's changes.
+        """Start a worker for each pod of the source, and subscribe to the source's changes.
 
         Call after the source has synced and the PLEG has relisted once.
         """
-        for pod in sorted(pods.list(), key=lambda p: p["metadata"].get("creationTimestamp") or ""):
+        for pod in sorted(pods.list(), key=_admission_order):
             self._add(pod)
         pods.on(add=self._on_add, update=self._on_update, delete=self._on_delete)
 
@@ -68,9 +71,13 @@ class PodDispatcher:
         active = self._workers.active_pods()
         worker = self._make_worker(pod, self._on_worker_gone)
         self._workers.add(worker)
-        if worker.has_sandbox or spec.is_deleting(pod) or is_terminal(pod):
+        sandbox = worker.sandbox
+        if spec.is_deleting(pod) or is_terminal(pod) or (sandbox and migrations.is_exempt(sandbox)):
             return
-        rejection = self._admit(pod, active)
+        if sandbox is None:
+            rejection = self._admit(pod, active)
+        else:  # with its allocated resources, not those of a pending resize
+            rejection = self._readmit(worker.pod, [other for other in active if not spec.is_deleting(other)])
         if rejection is not None:
             reason, message = rejection
             self._record_event(pod, "Warning", reason, message)
@@ -107,6 +114,11 @@ class PodDispatcher:
         if self._workers.get(worker.uid) is worker:
             self._workers.remove(worker.uid)
             self._on_gone(worker.pod)
+
+
+def _admission_order(pod: v1.Pod) -> tuple[bool, str]:
+    """Put the oldest pods first, but those that have started before all others, which must not take their room."""
+    return not (pod.get("status") or {}).get("startTime"), pod["metadata"].get("creationTimestamp") or ""
 
 
 def _needs_sync(old: v1.Pod, new: v1.Pod) -> bool:

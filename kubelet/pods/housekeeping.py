@@ -18,7 +18,6 @@ log = logging.getLogger(__name__)
 
 _PERIOD_SECONDS = 30.0
 _RETRY = Backoff(1.0, cap=_PERIOD_SECONDS)  # for a volume whose driver has not registered yet
-_GRACE_SECONDS = 30.0
 
 
 class Housekeeping:
@@ -87,7 +86,7 @@ class Housekeeping:
         log.info("pod %s is orphaned: removing its %d sandbox(es)", uid, len(observed.sandboxes))
         self._removing.add(uid)
         try:
-            await self._stopper.stop_all(None, observed, _GRACE_SECONDS)
+            await self._stopper.stop_briefly(None, observed)
             await self._stopper.stop_sandboxes(observed)
             await self._stopper.remove(self._cache.pod(uid))
         except RuntimeServiceError as error:

@@ -27,7 +27,7 @@ from minik8s.kubeclient import ApiError, TransportError, failureevents
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus, PodSandboxStatus, RuntimeServiceError
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager, SandboxFailure
@@ -84,6 +84,7 @@ class PodWorker:
         self.pod = resizer.with_allocation(pod)
         self.uid = pod["metadata"]["uid"]
         self.stage = Stage.TERMINATING if spec.is_deleting(pod) or is_terminal(pod) else Stage.SYNCING
+        self._first_seen = meta.format_micro(current_world().time()).replace("Z", "000Z")  # upstream has nanoseconds
         self._on_gone = on_gone
         self._cache = cache
         self._prerequisites = prerequisites
@@ -177,9 +178,9 @@ class PodWorker:
         return not is_terminal(self.pod) or bool(self._cache.pod(self.uid).running)
 
     @property
-    def has_sandbox(self) -> bool:
-        """Whether the runtime already has a sandbox for the pod, as after a kubelet restart."""
-        return bool(self._cache.pod(self.uid).sandboxes)
+    def sandbox(self) -> PodSandboxStatus | None:
+        """The pod's latest sandbox. It may have one from the start, after a kubelet restart."""
+        return self._cache.pod(self.uid).sandbox
 
     def stop(self) -> None:
         """Stop the worker at kubelet shutdown, leaving the pod running."""
@@ -285,7 +286,7 @@ class PodWorker:
         if status["phase"] in TERMINAL_PHASES:
             self.stage = Stage.TERMINATING
             return None
-        pod: v1.Pod = {**self.pod, "status": status}
+        pod: v1.Pod = {**_with_source(self.pod, self._first_seen), "status": status}
         if not await self._prerequisites.ensure(pod, self._interruptible):
             return 5.0  # the worker is also woken when the network becomes ready
         pod = self._prerequisites.with_volume_groups(pod)
@@ -432,6 +433,14 @@ class PodWorker:
         ):
             self._milestones = None
         return status
+
+
+def _with_source(pod: v1.Pod, first_seen: str) -> v1.Pod:
+    """Return the pod with the kubelet's own annotations, for the downward API. A static pod has them already."""
+    if spec.is_static(pod):
+        return pod
+    annotations = {**meta.annotations(pod), spec.CONFIG_SOURCE: "api", spec.CONFIG_SEEN: first_seen}
+    return {**pod, "metadata": {**pod["metadata"], "annotations": annotations}}
 
 
 def _before_post_start(pod: v1.Pod, observed: ObservedPod, running: set[str]) -> ObservedPod:

@@ -32,7 +32,6 @@ class LogOptions:
     tail: int | None = None
     limit: int | None = None
     since: float = 0.0  # seconds since the epoch
-    stream: str = ""  # stdout, stderr or both
 
     @classmethod
     def parse(cls, query: Mapping[str, str], now: float) -> "LogOptions":
@@ -62,7 +61,8 @@ class LogOptions:
                 since = parse_time(query["sinceTime"])
             except ValueError:
                 raise BadOptions(f"sinceTime {query['sinceTime']!r} is not an RFC 3339 time") from None
-        stream = query.get("stream", "").lower()
+        if query.get("stream", "All") != "All":  # upstream's gate PodLogsQuerySplitStreams is off
+            raise BadOptions(f"unable to return the given log stream: {query['stream']!r}; leave out the option stream")
         return cls(
             follow=flag("follow"),
             previous=flag("previous"),
@@ -70,7 +70,6 @@ class LogOptions:
             tail=number("tailLines"),
             limit=number("limitBytes"),
             since=since,
-            stream="" if stream == "all" else stream,
         )
 
 
@@ -123,8 +122,6 @@ class _Renderer:
             return b""  # a line torn by a crash
         time_, stream, tag, content = parts
         name = stream.decode(errors="replace")
-        if self._options.stream and self._options.stream != name:
-            return b""
         if not self._reached_since:
             # Entries are in time order, so none after the first match needs checking.
             if parse_time(_to_microseconds(time_.decode())) < self._options.since:

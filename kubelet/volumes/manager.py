@@ -9,7 +9,7 @@ import logging
 import os
 import posixpath
 import stat
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -20,11 +20,13 @@ from urllib.parse import quote
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.expansion import expand, referenced
 from minik8s.kubelet.container.failures import ContainerFailure, config_error
 from minik8s.kubelet.container.mounts import is_recursive_read_only, propagation
 from minik8s.kubelet.container.security import fs_group
 from minik8s.kubelet.containerized import on_host
+from minik8s.kubelet.cri import is_docker
 from minik8s.kubelet.criapi import Device, Mount
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.references import ReferenceManager
@@ -38,6 +40,7 @@ from minik8s.kubelet.volumes import (
     nested,
     payload,
     secrets,
+    sharedmemory,
     subpath,
 )
 from minik8s.kubelet.volumes.nested import Backing, Planned
@@ -116,13 +119,25 @@ class VolumeManager:
         self._mounted: dict[str, dict[str, MountedVolume]] = {}  # by pod UID and volume name
         self._new_certificates = new_certificates
         self._certificates: CertificateProjections | None = None
-        self._secrets_in_memory = False
+        self._may_mount = root
+        self._secret_memory: secrets.SecretMemory | None = None
+        self._withholds_secrets = False
 
-    def keep_secrets_in_memory(self, runtime_endpoint: str) -> None:
-        """Make new secret, projected and downward API volumes tmpfs mounts, if this running runtime can see them."""
-        self._secrets_in_memory = secrets.runtime_sees_mounts(runtime_endpoint)
-        if not self._secrets_in_memory:
-            log.warning("secret volumes stay on the disk: the runtime is not in the kubelet's mount namespace")
+    def keep_secrets_in_memory(self, runtime_endpoint: str, *, may_mount: bool = True) -> None:
+        """Keep new secret, projected and downward API volumes off the disk. Call once the runtime runs.
+
+        Only a plain user's Docker, which the user has to choose, has them on the disk: it may be in a virtual machine.
+        """
+        shares_mounts = may_mount and secrets.runtime_sees_mounts(runtime_endpoint)
+        self._may_mount = self._root or shares_mounts
+        if shares_mounts or not is_docker(runtime_endpoint):
+            self._secret_memory = secrets.SecretMemory(runtime_endpoint)
+        else:
+            log.warning("secret volumes stay on the disk: Docker does not see this kubelet's mounts")
+
+    def withhold_secrets(self) -> None:
+        """Leave secret, projected and downward API volumes empty, because the runtime mounts no volume."""
+        self._withholds_secrets = True
 
     async def close(self) -> None:
         """Stop the watches. Volumes stay as they are."""
@@ -174,7 +189,8 @@ class VolumeManager:
 
     def _is_in_place(self, pod: v1.Pod, volume: ReadOnlyObject) -> bool:
         if _payload_plugin(volume):
-            return atomic.is_written(self.path(pod, volume))
+            path = self.path(pod, volume)
+            return not path.is_symlink() and atomic.is_written(path)
         if "emptyDir" in volume:
             return self.path(pod, volume).exists()
         return "hostPath" in volume
@@ -183,12 +199,14 @@ class VolumeManager:
         """Set up one volume according to its type."""
         mounted = MountedVolume()
         if "hostPath" in volume:
+            kind = volume["hostPath"].get("type") or ""
             with on_host():
-                self._prepare_host_path(volume["hostPath"]["path"], volume["hostPath"].get("type") or "")
+                path = self.claims.host.place(volume["hostPath"]["path"], kind)
+                if kind or not _has_sub_path(pod, volume["name"]):  # else a container that mounts all of it creates it
+                    hostpath.prepare(path, kind)
         elif "emptyDir" in volume:
-            may_mount = self._root or self._secrets_in_memory
             source = volume["emptyDir"] or {}
-            emptydir.set_up(self.path(pod, volume), pod, source, self._allocatable, may_mount=may_mount)
+            emptydir.set_up(self.path(pod, volume), pod, source, self._allocatable, may_mount=self._may_mount)
         elif _is_external(volume):
             await self.claims.set_up(pod, volume)
         elif "image" in volume:
@@ -196,7 +214,7 @@ class VolumeManager:
         elif _payload_plugin(volume):
             mounted.files = await self._payload(pod, volume)
             self._create_payload_directory(pod, volume)
-            _write_payload(self.path(pod, volume), mounted.files, fs_group(pod))
+            self._write(pod, volume, mounted.files)
         else:
             kinds = [key for key in volume if key != "name"]
             raise VolumeError(f"no volume plugin matched: {', '.join(kinds) or 'nothing given'}")
@@ -209,12 +227,13 @@ class VolumeManager:
         elif _payload_plugin(volume):
             files = await self._payload(pod, volume)
             if files != mounted.files:
-                _write_payload(self.path(pod, volume), files, fs_group(pod))
+                self._write(pod, volume, files)
                 mounted.files = files
                 mounted.failure = ""
 
-    def _prepare_host_path(self, path: str, kind: str) -> None:
-        hostpath.prepare(self.claims.host.place(path, kind), kind)
+    def _write(self, pod: v1.Pod, volume: ReadOnlyObject, files: dict[str, atomic.File]) -> None:
+        if "configMap" in volume or not self._withholds_secrets:
+            _write_payload(self.path(pod, volume), files, fs_group(pod))
 
     def path(self, pod: v1.Pod, volume: ReadOnlyObject) -> Path:
         uid = pod["metadata"]["uid"]
@@ -223,15 +242,17 @@ class VolumeManager:
             return self.claims.host.find(volume["hostPath"]["path"])
         if _is_external(volume):
             return self.claims.source(pod, volume).path
-        plugin = "empty-dir" if "emptyDir" in volume else _payload_plugin(volume)
-        return self._layout.volume(uid, plugin, name)
+        if "emptyDir" in volume:
+            return self._layout.volume(uid, "empty-dir", name)
+        return sharedmemory.follow(self._layout.volume(uid, _payload_plugin(volume), name))
 
     def _create_payload_directory(self, pod: v1.Pod, volume: ReadOnlyObject) -> None:
         """Create the directory of a ConfigMap, Secret, downward API or projected volume."""
-        path = self.path(pod, volume)
-        path.mkdir(parents=True, exist_ok=True)
-        if self._secrets_in_memory and "configMap" not in volume:
-            secrets.mount(path, pod, memory.tmpfs_size(pod, {}, self._allocatable))
+        path = self._layout.volume(pod["metadata"]["uid"], _payload_plugin(volume), volume["name"])
+        if self._secret_memory is not None and "configMap" not in volume:
+            path = self._secret_memory.create(path, pod, memory.tmpfs_size(pod, {}, self._allocatable))
+        else:
+            path.mkdir(parents=True, exist_ok=True)
         # The modes of upstream's emptyDir and tmpfs. Containers mount it read-only.
         path.chmod(0o777 if "configMap" in volume else 0o1777)
         group = fs_group(pod)
@@ -294,6 +315,7 @@ class VolumeManager:
         Raises ContainerFailure for a subPath that escapes its volume.
         """
         volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
+        self._require_roots_of_sub_paths(container, volumes)
         planned = []
         implicit = []
         for mount in container.get("volumeMounts") or []:
@@ -313,7 +335,7 @@ class VolumeManager:
                 implicit += self._node_directories(posixpath.join(volume["hostPath"]["path"], sub_path), planned[-1])
         planned += [inner for outer, inner in implicit if not _is_covered(inner, outer, planned)]
         covers = self._layout.pod(pod["metadata"]["uid"]) / "covers" / container["name"]
-        files = [container.get("terminationMessagePath") or "/dev/termination-log"]
+        files = [spec.termination_message_path(container)]
         try:
             return nested.prepare(planned, files, lambda target: covers / quote(str(target), safe=""))
         except OSError as error:
@@ -358,13 +380,24 @@ class VolumeManager:
             mounting.share(Path(source))  # a driver in a pod mounts volumes for other pods
         return Mount(target, source, readonly, propagation(mount), within, recursive_read_only=recursive)
 
+    def _require_roots_of_sub_paths(self, container: v1.Container, volumes: Mapping[str, ReadOnlyObject]) -> None:
+        """Raise ContainerFailure for a subPath of a missing hostPath that has no type. Upstream does not create it."""
+        for mount in filter(_names_sub_path, container.get("volumeMounts") or ()):
+            source = volumes.get(mount["name"], {}).get("hostPath")
+            if source and not source.get("type") and not os.path.lexists(self.claims.host.find(source["path"])):
+                raise config_error(
+                    f"stat {source['path']}: no such file or directory: a subPath needs its hostPath to exist: "
+                    f'create it, or give the volume "{mount["name"]}" the type DirectoryOrCreate'
+                )
+
     def _restore_host_path(self, source: ReadOnlyObject) -> None:
         """Create a hostPath again that was removed under the running pod, as containerd does for a new container."""
         kind = source.get("type") or ""
         can_be_created = kind in ("", "Directory", "DirectoryOrCreate", "FileOrCreate")
         if can_be_created and not os.path.lexists(self.claims.host.find(source["path"])):
             try:
-                self._prepare_host_path(source["path"], "" if kind == "Directory" else kind)
+                kind = "" if kind == "Directory" else kind
+                hostpath.prepare(self.claims.host.place(source["path"], kind), kind)
             except (VolumeError, OSError) as error:
                 raise config_error(f"cannot create hostPath {source['path']} again: {error}") from None
 
@@ -421,6 +454,9 @@ class VolumeManager:
             self._certificates.forget(uid)
         path = self._layout.volumes(uid)
         if path.exists():
+            for plugin in _PAYLOAD_PLUGINS.values():
+                for volume in self._layout.volume(uid, plugin, "").glob("*"):
+                    sharedmemory.remove(volume)
             await mounting.remove_tree(path)
 
     async def remove_pod_directory(self, uid: str) -> None:
@@ -434,6 +470,15 @@ class VolumeManager:
         if self._certificates is not None:
             due.append(self._certificates.renewal_in(uid))
         return min((seconds for seconds in due if seconds is not None), default=None)
+
+
+def _names_sub_path(mount: v1.VolumeMount) -> bool:
+    return bool(mount.get("subPath") or mount.get("subPathExpr"))
+
+
+def _has_sub_path(pod: v1.Pod, volume: str) -> bool:
+    mounts = (mount for container in spec.every_container(pod) for mount in container.get("volumeMounts") or ())
+    return any(mount["name"] == volume and _names_sub_path(mount) for mount in mounts)
 
 
 def _sub_path(mount: v1.VolumeMount, environment: dict[str, str]) -> str:

@@ -46,6 +46,11 @@ def prepare(planned: list[Planned], files: list[str], scratch: Callable[[Path], 
     lasts as long as the pod, for :func:`_split`.
     """
     _refuse_files_in_payloads(planned)
+    for entry in planned:
+        if entry.mount.container_path in files and _is_directory(entry.mount):
+            raise NotADirectoryError(
+                f"{entry.target}: not a directory: the terminationMessagePath is a file: mount the volume elsewhere"
+            )
     mounts = list(planned)
     inner = [(entry.target, _is_directory(entry.mount), entry.implicit) for entry in planned]
     inner += [(Path(normalize(path)), False, False) for path in files]

@@ -4,17 +4,21 @@ from unittest.mock import Mock
 
 import pytest
 
+from minik8s.kubelet import migrations
 from minik8s.kubelet.pods.dispatcher import PodDispatcher
 
 pytestmark = pytest.mark.linux
 
 
-@pytest.mark.parametrize("state", ["new", "running", "deleting", "finished"])
-def test_a_full_node_rejects_only_a_new_pod(state):
+@pytest.mark.parametrize("state", ["new", "running", "of 0.7.0", "deleting", "finished"])
+def test_a_full_node_rejects_a_new_pod_and_one_that_it_ran_before(state):
     pod = {"metadata": {"uid": "1"}, "status": {"phase": "Succeeded" if state == "finished" else "Pending"}}
     if state == "deleting":
         pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
-    worker = Mock(has_sandbox=state == "running")
+    annotations = {} if state == "of 0.7.0" else migrations.SANDBOX_ANNOTATIONS
+    worker = Mock(sandbox=None if state == "new" else Mock(annotations=annotations))
     admit = Mock(return_value=("OutOfcpu", "the node is full"))
-    PodDispatcher(Mock(), Mock(), Mock(return_value=worker), admit, Mock(), Mock()).follow(Mock(list=lambda: [pod]))
-    assert worker.reject.called == (state == "new")
+    workers = Mock(active_pods=list)
+    dispatcher = PodDispatcher(workers, Mock(), Mock(return_value=worker), admit, Mock(), Mock(), admit)
+    dispatcher.follow(Mock(list=lambda: [pod]))
+    assert worker.reject.called == (state in ("new", "running"))

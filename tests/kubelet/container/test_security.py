@@ -116,3 +116,13 @@ def test_apparmor_annotation_ranks_between_the_containers_field_and_the_pods() -
     assert security_context(of, own, PROFILES).apparmor_profile == "unconfined"
     own["securityContext"] = {"appArmorProfile": {"type": "Localhost", "localhostProfile": "mine"}}
     assert security_context(of, own, PROFILES).apparmor_profile == "localhost/mine"
+
+
+@pytest.mark.parametrize("level", ["high", "s0:", "s0:c1,", "s10", "s0:c12345", "s0\n"])
+def test_malformed_selinux_level_is_refused(level: str) -> None:
+    bad = {"seLinuxOptions": {"level": level}}
+    good = {"seLinuxOptions": {"level": "s0-s1:c0.c1023,c5"}}
+    security_context(pod(securityContext=good), container(securityContext=good), PROFILES)
+    for of_pod, own in ((bad, good), (good, bad)):
+        with pytest.raises(ContainerFailure, match=r"seLinuxOptions\.level"):
+            security_context(pod(securityContext=of_pod), container(securityContext=own), PROFILES)

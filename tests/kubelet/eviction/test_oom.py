@@ -123,7 +123,7 @@ async def test_an_upgrade_kills_no_container_that_started_without_a_limit_in_for
     await node.create("pod", limited("c", "32Mi"))
     await node.running("pod")
     await node.kill()
-    del node.runtime.find("c").annotations[labels.MEMORY_LIMITED]
+    del node.runtime.find("c").annotations["minik8s.io/container.memoryLimited"]
     kubelet = await node.start()
     await node.until("its status", lambda: kubelet.status_manager.get(labels.pod_uid(node.runtime.find("c"))))
     await processes.run("c", HOLD)

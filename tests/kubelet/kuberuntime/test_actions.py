@@ -242,11 +242,14 @@ def test_restart_rules_decide_after_a_failed_probe_has_ended_the_container() -> 
     assert decide(of, observed(of, sandbox(of), run(of, exit=137))).kill_pod
 
 
-def test_an_init_container_that_succeeds_after_an_oom_kill_runs_again_if_its_policy_allows() -> None:
-    for policy, started in (("Always", ["i"]), ("OnFailure", ["a"]), ("Never", ["a"])):
+def test_an_init_container_that_exits_with_0_after_an_oom_kill_has_failed() -> None:
+    for policy, started in (("Always", ["i"]), ("OnFailure", []), ("Never", [])):
         of = pod("a", init=[container("i")], restartPolicy=policy)
-        actions = decide(of, observed(of, sandbox(of), run(of, "i", exit=0, reason="OOMKilled")))
-        assert names(actions.init + actions.containers) == started, policy
+        killed = run(of, "i", exit=0, reason="OOMKilled")
+        actions = decide(of, observed(of, sandbox(of), killed))
+        assert (names(actions.init + actions.containers), actions.kill_pod) == (started, not started), policy
+        assert decide(of, observed(of, sandbox(of, ready=False), killed)).create_sandbox == (policy != "Never")
+        assert decide(of, observed(of, sandbox(of), killed, run(of, "a"))).is_empty, "a running pod is left alone"
 
 
 def test_containers_that_an_earlier_release_started_keep_running() -> None:

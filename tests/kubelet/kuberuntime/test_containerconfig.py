@@ -4,10 +4,11 @@ from typing import Any
 import pytest
 
 from minik8s.kubelet.container.labels import HASH, RESTART_COUNT
-from minik8s.kubelet.criapi import Image, NamespaceMode
+from minik8s.kubelet.criapi import Image, Mount, NamespaceMode
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings, container_config, port_mappings, sandbox_config
 from minik8s.kubelet.layout import Layout
-from tests.kubelet.making import container, pod
+from minik8s.kubelet.pleg import termination
+from tests.kubelet.making import container, pod, run
 
 IMAGE = Image("sha256:1", [], [], 0)
 
@@ -100,3 +101,24 @@ def test_container_hash_depends_only_on_name_and_image(node: NodeSettings) -> No
 
     assert hash_of() == hash_of(command=["other"])
     assert hash_of() != hash_of(image="busybox:2")
+
+
+def test_host_port_of_a_sidecar_is_not_forwarded() -> None:
+    sidecar = container("s", restartPolicy="Always", ports=[{"containerPort": 80, "hostPort": 8080}])
+    assert port_mappings(pod(init=[sidecar])) == []
+
+
+def test_volume_at_the_message_path_is_covered_and_yet_gives_the_message(node: NodeSettings, tmp_path: Path) -> None:
+    of = pod()
+    file = tmp_path / "volume" / "message"
+    file.parent.mkdir()
+    file.write_text("of the volume")
+    mount = Mount("/dev/termination-log", str(file), volume=str(file.parent))
+    config = container_config(of, container(), node, image=IMAGE, attempt=0, environment={}, volume_mounts=[mount])
+    sources = [each.host_path for each in config.mounts if each.container_path == mount.container_path]
+    assert sources == [str(node.layout.termination_message("uid-web", "c", 0))]
+    ended = run(of, exit=1, annotations=config.annotations)
+    assert termination.message(node.layout, ended) == "of the volume"
+    file.rename(tmp_path / "outside")
+    file.symlink_to(tmp_path / "outside")
+    assert termination.message(node.layout, ended) == "Error on reading termination message: it became a symbolic link"

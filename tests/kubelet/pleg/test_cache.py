@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from minik8s.kubelet import migrations
 from minik8s.kubelet.container import labels
 from minik8s.kubelet.criapi import (
     ContainerConfig,
@@ -17,6 +18,7 @@ from minik8s.kubelet.criapi import (
 )
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pleg.cache import PLEG
+from tests.kubelet import making
 from tests.kubelet.fake_runtime import FakeRuntime
 from tests.kubelet.making import pod, run
 from tests.waiting import stretched
@@ -161,3 +163,14 @@ async def test_the_latest_run_does_not_depend_on_the_wall_clock(tmp_path: Path, 
         monkeypatch.setattr(harness.runtime, "container_status", lambda _, status=status: asyncio.sleep(0, status))
         await harness.cache.refresh(status.pod_sandbox_id, status.id)
     assert [status.id for status in harness.cache.pod("uid-web").containers] == ["c-1", "surplus", "c-0"]
+
+
+@pytest.mark.parametrize(("annotations", "first"), [(migrations.SANDBOX_ANNOTATIONS, "fd00::5"), ({}, "10.0.0.5")])
+async def test_first_address_has_the_nodes_family_unless_0_7_0_started_the_pod(tmp_path, annotations, first):
+    runtime = FakeRuntime()
+    dual = making.sandbox(pod(), ips=("10.0.0.5", "fd00::5"))
+    dual.annotations = annotations
+    runtime.sandboxes[dual.id] = dual
+    cache = PLEG(runtime, Layout(str(tmp_path)), ["fd00::1", "10.0.0.1"], lambda uid: None)
+    await cache.relist()
+    assert cache.ips("uid-web")[0] == first

@@ -65,8 +65,9 @@ async def test_limit_bytes_truncates_mid_line(log: Path) -> None:
     assert await text(log, limitBytes="6") == "one\ntw"
 
 
-async def test_stream_option_selects_one_stream(log: Path) -> None:
-    assert await text(log, stream="Stderr") == "two\n"
+async def test_stream_option_is_refused(log: Path) -> None:
+    with pytest.raises(BadOptions, match="leave out the option stream"):
+        await text(log, stream="Stderr")
 
 
 async def test_a_truncated_log_line_is_skipped(log: Path) -> None:

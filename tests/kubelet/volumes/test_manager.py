@@ -250,3 +250,21 @@ async def test_secret_volume_is_a_tmpfs_unless_an_older_kubelet_wrote_it(tmp_pat
     finally:
         await harness.volumes.tear_down("uid-new")
     assert mounting.below(tmp_path) == []
+
+
+async def test_sub_path_of_a_missing_untyped_host_path_is_refused(harness: Harness, tmp_path: Path) -> None:
+    path = tmp_path / "missing"
+    of = mounting_pod({"hostPath": {"path": str(path)}}, subPath="s")
+    await harness.volumes.set_up(of)
+    with pytest.raises(ContainerFailure, match="DirectoryOrCreate"):
+        mounted(harness, of)
+    assert not path.exists()
+    harness.volumes.mounts(of, container(volumeMounts=[{"name": "v", "mountPath": "/all"}]), {})
+    assert mounted(harness, of) == path / "s"
+
+
+async def test_directory_at_the_termination_message_path_is_refused(harness: Harness) -> None:
+    of = mounting_pod({"emptyDir": {}}, mountPath="/dev/termination-log")
+    await harness.volumes.set_up(of)
+    with pytest.raises(ContainerFailure, match="mount the volume elsewhere"):
+        mounted(harness, of)
