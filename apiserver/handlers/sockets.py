@@ -11,8 +11,9 @@ from minik8s.apiserver.authentication.websocket import without_token
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Stream
 from minik8s.net import relay
-from minik8s.net.httpstream import HttpError, until_one_ends
+from minik8s.net.httpstream import HttpError
 from minik8s.net.websocket import BINARY, TEXT, WebSocket, WebSocketError, handshake
+from minik8s.util import wait
 
 #: The limit for client messages, in bytes; only a close frame is expected.
 _MAX_CLIENT_MESSAGE = 4096
@@ -74,7 +75,7 @@ class _SocketStream(Stream):
         writer.write(handshake(request.header(b"sec-websocket-key"), self._protocol))
         socket = WebSocket(reader, writer, _MAX_CLIENT_MESSAGE)
         try:
-            await until_one_ends(self._write(socket), _until_closed(socket))
+            await wait.first(self._write(socket), _until_closed(socket))
             await relay.close(reader, writer)
         finally:
             writer.close()

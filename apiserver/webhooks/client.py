@@ -10,7 +10,6 @@ import base64
 import ssl
 from collections import OrderedDict
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from typing import Any
 from urllib.parse import quote as url_quote
@@ -26,7 +25,7 @@ from minik8s.apiserver.webhooks.generic import clean_path
 from minik8s.apiserver.webhooks.services import resolve
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.net import httpstream
-from minik8s.net.httpstream import Connection, HttpError, Location, StreamedResponse
+from minik8s.net.httpstream import HttpError, Location, StreamedResponse
 from minik8s.net.tls import servercerts, truststore
 from minik8s.net.x509.verify import Pool
 
@@ -34,10 +33,8 @@ from minik8s.net.x509.verify import Pool
 MAX_RESPONSE_BYTES = 5 * 1024 * 1024
 #: How many bytes of an error response are quoted.
 _MAX_ERROR = 2048
-#: The most servers cached, and the most idle connections per server.
+#: The most servers cached.
 _MAX_SERVERS = 200
-_MAX_IDLE = 25
-_IDLE_SECONDS = 60.0
 _MESSAGES = {
     400: "the server rejected our request for an unknown reason",
     401: "the server has asked for the client to provide credentials",
@@ -133,73 +130,21 @@ class _Server:
     ) -> None:
         self.origin = f"https://{authority}"
         self._authority = authority
-        self._name = name
-        self._resolve = resolve_address
-        self._tls = tls
-        self._idle: list[tuple[Connection, asyncio.TimerHandle]] = []
+        self._pool = httpstream.Pool(lambda: Location(*resolve_address(), tls, name))
 
     async def post(self, target: str, body: bytes) -> tuple[StreamedResponse, bytes]:
-        connection = self._take_idle()
-        response = None
-        if connection is not None:
-            with suppress(HttpError):  # the idle connection was probably closed meanwhile
-                response = await self._send(connection, target, body)
-        if connection is None or response is None:
-            host, port = self._resolve()
-            connection = await httpstream.connect(Location(host, port, self._tls, self._name))
-            response = await self._send(connection, target, body)
-        response.keep = response.headers.get("connection", "").lower() != "close" and response.status != 101
-        try:
-            response_body = await read(response)
-        except BaseException:
-            response.close()
-            raise
-        if response.keep and response.sending is not None and response.sending.done():
-            self._return_idle(connection)
-        else:
-            response.close()
-        return response, response_body
-
-    async def _send(self, connection: Connection, target: str, body: bytes) -> StreamedResponse:
         headers = [
             ("Host", self._authority), ("User-Agent", "kube-apiserver-admission"), ("Accept", "application/json, */*"),
             ("Content-Type", "application/json"),
         ]  # fmt: skip
         if (span := tracehooks.active()) is not None:
             headers += span.headers().items()
-        return await httpstream.exchange(connection, "POST", target, headers, body)
-
-    def _take_idle(self) -> Connection | None:
-        while self._idle:
-            connection, timer = self._idle.pop()
-            timer.cancel()
-            reader, writer = connection
-            if not reader.at_eof() and not writer.is_closing():
-                return connection
-            writer.close()
-        return None
-
-    def _return_idle(self, connection: Connection) -> None:
-        if len(self._idle) >= _MAX_IDLE:
-            _close(connection)
-            return
-        timer = asyncio.get_running_loop().call_later(_IDLE_SECONDS, self._close_idle, connection)
-        self._idle.append((connection, timer))
-
-    def _close_idle(self, connection: Connection) -> None:
-        self._idle = [idle for idle in self._idle if idle[0] is not connection]
-        _close(connection)
+        response = await self._pool.send("POST", target, headers, body, may_repeat=True)
+        with self._pool.reusing(response):
+            return response, await read(response)
 
     def close(self) -> None:
-        for connection, timer in self._idle:
-            timer.cancel()
-            _close(connection)
-        self._idle.clear()
-
-
-def _close(connection: Connection) -> None:
-    _, writer = connection
-    writer.close()
+        self._pool.close()
 
 
 async def read(answer: StreamedResponse, most: int = MAX_RESPONSE_BYTES) -> bytes:

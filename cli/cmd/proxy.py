@@ -17,7 +17,10 @@ from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient.config.kubeconfig import ConfigError
 from minik8s.kubeclient.transport.http import route
 from minik8s.kubeclient.transport.wire import CONNECT_TIMEOUT, TransportError
-from minik8s.net import httpstream, keepalive, relay
+from minik8s.net import keepalive, relay
+from minik8s.net.http1.heads import RequestHead
+from minik8s.net.http1.parser import BadHead
+from minik8s.net.http1.reading import read_head
 from minik8s.net.httprequest import encode_head, encode_response_head
 from minik8s.util.errors import error_text
 
@@ -91,11 +94,11 @@ async def _serve(session: Session, options: ProxyOptions, client: relay.Connecti
     """Answer one client connection: with a refusal, a file of ``--www``, or whatever the API server sends."""
     reader, _ = client
     try:
-        head = await httpstream.read_head(reader)
-        request = httpstream.RequestHead(head)
+        head = await read_head(reader)
+        request = RequestHead(head)
     except OSError:  # the client left
         return
-    except httpstream.HttpError:
+    except (BadHead, asyncio.IncompleteReadError):
         await _refuse(client, HTTPStatus.BAD_REQUEST)
         return
     path = f"/{request.target.lstrip('/')}"

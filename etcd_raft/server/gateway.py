@@ -20,7 +20,7 @@ from google.protobuf.message_factory import GetMessageClass
 from minik8s.etcd_raft.mvcc.errors import StoreError
 from minik8s.etcd_raft.proto import election_pb2, lock_pb2, rpc_pb2
 from minik8s.etcd_raft.server.endpoints import Api, Call
-from minik8s.etcd_raft.server.web import JSON, Exchange
+from minik8s.net.http1.server import JSON, Exchange
 
 _KV = "etcdserverpb.KV"
 _LEASE = "etcdserverpb.Lease"

@@ -6,6 +6,7 @@ access to keys.
 
 import json
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any
 
 from minik8s.etcd_raft.mvcc.errors import StoreError
@@ -14,13 +15,27 @@ from minik8s.etcd_raft.server import metrics
 from minik8s.etcd_raft.server.config import API_VERSION, VERSION, ServerConfig, address
 from minik8s.etcd_raft.server.endpoints import Api
 from minik8s.etcd_raft.server.gateway import Gateway
-from minik8s.etcd_raft.server.web import JSON, TEXT, Exchange, WebServer
 from minik8s.etcd_raft.tlsinfo import server_context
+from minik8s.net.http1.server import JSON, TEXT, Exchange, Handler, WebServer
 
 _METRICS = "text/plain; version=0.0.4; charset=utf-8"
 _PAGE_BODY = 1 << 16
 _LIVENESS_CHECKS = ("serializable_read",)
 _READINESS_CHECKS = ("data_corruption", "serializable_read", "linearizable_read")
+# Like etcd's default --cors: any origin is allowed, since authorization does not depend on the origin.
+_CORS = {
+    "Access-Control-Allow-Headers": "accept, content-type, authorization",
+    "Access-Control-Allow-Methods": "POST, GET, OPTIONS, PUT, DELETE",
+    "Access-Control-Allow-Origin": "*",
+}
+
+
+async def _with_cors(handler: Handler, exchange: Exchange) -> None:
+    exchange.response_headers = _CORS
+    if exchange.method == "OPTIONS":
+        await exchange.reply(200, "", b"")
+    else:
+        await handler(exchange)
 
 
 class HealthServer:
@@ -38,8 +53,8 @@ class HealthServer:
             "/metrics": self._metrics,
         }
         limit = api.member.config.max_request_bytes * 2 + _PAGE_BODY  # room for base64 and JSON overhead
-        self._for_clients = WebServer(self._serve_client, limit)
-        self._for_metrics = WebServer(self._serve_page, _PAGE_BODY)
+        self._for_clients = WebServer(partial(_with_cors, self._serve_client), limit)
+        self._for_metrics = WebServer(partial(_with_cors, self._serve_page), _PAGE_BODY)
 
     async def start(self, config: ServerConfig) -> None:
         """Listen on the metrics URLs, and register to receive the HTTP/1.1 connections of the client URLs."""

@@ -11,8 +11,8 @@ from typing import Any
 from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 from minik8s.net import relay
-from minik8s.net.httpstream import until_one_ends
 from minik8s.net.websocket import WebSocket, WebSocketError
+from minik8s.util import wait
 
 log = logging.getLogger(__name__)
 
@@ -132,7 +132,7 @@ async def serve_websocket(socket: WebSocket, ports: list[int], connect: Connect)
         await asyncio.gather(*(channel.forward(connect) for channel in channels.values()))
         await socket.close()
 
-    await until_one_ends(receive(), forward())
+    await wait.first(receive(), forward())
 
 
 class _Channel:

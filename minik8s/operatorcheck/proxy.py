@@ -21,7 +21,7 @@ from minik8s.cluster.state.home import Home, write
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase.serving import asgi
 from minik8s.net import httpstream
-from minik8s.net.httpstream import Connection, HttpError, Location, StreamedResponse
+from minik8s.net.httpstream import HttpError, Location, StreamedResponse
 from minik8s.operatorcheck.calls import Call, Reply
 
 Forward = Callable[[Call], Awaitable[Reply]]
@@ -143,33 +143,21 @@ class _Upstream:
     """The connections to the API server for one client identity."""
 
     def __init__(self, location: Location) -> None:
-        self._location = location
-        self._idle: list[Connection] = []
+        self._pool = httpstream.Pool(lambda: location)
 
     async def forward(self, call: Call) -> Reply:
         response = await self.exchange(call)
         headers = tuple(pair for pair in response.listed if pair[0] != "connection")
         if call.is_stream and response.status == 200:
             return Reply(response.status, headers, stream=response.body())
-        response.keep = response.headers.get("connection") != "close"
-        try:
-            body = b"".join([chunk async for chunk in response.body()])
-        except BaseException:
-            response.close()
-            raise
-        if response.keep:
-            self._idle.append((response.reader, response.writer))
-        return Reply(response.status, headers, body)
+        with self._pool.reusing(response):
+            return Reply(response.status, headers, b"".join([chunk async for chunk in response.body()]))
 
     async def exchange(self, call: Call) -> StreamedResponse:
-        while self._idle and self._idle[-1][0].at_eof():
-            self._idle.pop()[1].close()
-        connection = self._idle.pop() if self._idle else await httpstream.connect(self._location)
-        return await httpstream.exchange(connection, call.method, call.target, call.headers, call.body)
+        return await self._pool.send(call.method, call.target, call.headers, call.body)
 
     def close(self) -> None:
-        for _, writer in self._idle:
-            writer.transport.abort()
+        self._pool.close()
 
 
 async def _switching_protocols(_: Call) -> Reply:

@@ -6,7 +6,7 @@ import contextlib
 import pytest
 
 from minik8s.componentbase.serving import asgi
-from minik8s.etcd_raft.server.web import TEXT, WebServer
+from minik8s.net.http1.server import TEXT, WebServer
 from minik8s.net.httpstream import Location
 from tests.net.servers import mk8s_proxy, pod, port_of
 from tests.waiting import stretched

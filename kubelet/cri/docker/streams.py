@@ -14,6 +14,7 @@ import orjson
 
 from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
 from minik8s.net import httpstream
+from minik8s.net.http1.reading import read_body
 
 _MAX_HEAD = 65536
 _READ_BYTES = 65536
@@ -41,7 +42,7 @@ class EngineStream:
         """Yield the body in pieces. Raises IncompleteReadError if the engine closes the connection before its end."""
         length = self.headers.get("content-length")
         chunked = self.headers.get("transfer-encoding") == "chunked"
-        return httpstream.read_body(self.reader, chunked, int(length) if length else None)
+        return read_body(self.reader, chunked, int(length) if length else None)
 
     async def batches(self) -> AsyncIterator[list[bytes]]:
         """Yield the pieces of :meth:`body` that have arrived together. The engine sends a chunk for each log line."""
@@ -105,7 +106,7 @@ def split_frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
 
 def raw(reader: asyncio.StreamReader) -> AsyncIterator[bytes]:
     """Yield what arrives on a hijacked connection until it closes."""
-    return httpstream.read_body(reader, False, None)
+    return read_body(reader, False, None)
 
 
 async def request(

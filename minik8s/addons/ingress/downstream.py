@@ -10,10 +10,10 @@ from minik8s.addons.ingress.actions import DirectResponse, RouteAction, changed
 from minik8s.addons.ingress.backends import Backend
 from minik8s.addons.ingress.exchange import BackendConnection, BackendPool, Exchange
 from minik8s.addons.ingress.frontproxy import TrustedProxies
-from minik8s.addons.ingress.parser import CHUNKED, REQUESTS, Parser, request_line
 from minik8s.addons.ingress.routes import BadPath
 from minik8s.addons.ingress.upstream import Expiring, Pool
 from minik8s.net import relay
+from minik8s.net.http1.parser import CHUNKED, NGINX_REQUESTS, BadHead, Parser
 
 #: Client timeouts: sending a request head, pausing in a body, idling, and leaving a response unread.
 _HEAD_SECONDS = 30.0
@@ -96,8 +96,9 @@ class ClientProtocol(asyncio.Protocol):
         self.deadline = 0.0
         self.closed = False
 
-        self._parser = Parser(REQUESTS, self.on_headers_complete, self.on_body, self.on_message_complete)
+        self._parser = Parser(NGINX_REQUESTS, self.on_headers_complete, self.on_body, self.on_message_complete)
         self._input = b""  # received, and not yet parsed
+        self._asks_for_upgrade = False  # the request that is being parsed
         self._has_last_request = False  # what follows is not HTTP
 
         # With pipelining, the request that is being received may be ahead of the one that is being answered.
@@ -147,7 +148,7 @@ class ClientProtocol(asyncio.Protocol):
                 if is_idle and (self._parser.pending or self._receiving is not None):
                     self.deadline = self._state.clock() + (_HEAD_SECONDS if self._receiving is None else _BODY_SECONDS)
                 self._advance()
-        except heads.BadHead as error:
+        except BadHead as error:
             self._handle_bad_request(error)
             return
         self._input = b"" if self._closing or self.closed else data[position:]
@@ -156,7 +157,7 @@ class ClientProtocol(asyncio.Protocol):
         elif self._holds:
             self.release("rest")
 
-    def _handle_bad_request(self, error: heads.BadHead) -> None:
+    def _handle_bad_request(self, error: BadHead) -> None:
         """Handle a malformed request: discard further input, answer earlier requests, then send the error and close."""
         self._input = b""
         partial = self._receiving
@@ -207,25 +208,27 @@ class ClientProtocol(asyncio.Protocol):
 
     # --- the parser ---------------------------------------------------------------------------------------------
 
-    def on_headers_complete(self) -> None:
-        exchange = self._build_exchange()
+    def on_headers_complete(self, lines: list[bytes]) -> int:
+        head = heads.parse(lines)
+        self._asks_for_upgrade = bool(head.upgrade)
+        exchange = self._build_exchange(lines[0], head)
         self._receiving = exchange
         self._queue.append(exchange)
         if self._responding is not None or self._write_blocked:
             self.hold("pipeline")
+        return CHUNKED if exchange.chunked else int(head.length or 0)
 
-    def _build_exchange(self) -> Exchange:
-        """Validate and route the request whose head was just parsed. Raises :class:`heads.BadHead` if it is invalid."""
-        head = self._parser.head
-        method, url, is_http11 = request_line(self._parser.start_line)
+    def _build_exchange(self, request_line: bytes, head: heads.Head) -> Exchange:
+        """Validate and route the request whose head was just parsed. Raises :class:`BadHead` if it is invalid."""
+        method, url, is_http11 = heads.request_line(request_line)
         if method == b"CONNECT":
-            raise heads.BadHead("CONNECT is not supported", 405)
+            raise BadHead("CONNECT is not supported", 405)
         host, url = heads.target(method, url, head)
         if is_http11 and not host:
-            raise heads.BadHead("there must be one Host")
+            raise BadHead("there must be one Host")
         chunked = head.chunked
         if chunked and not is_http11:
-            raise heads.BadHead("HTTP/1.0 does not support Transfer-Encoding")
+            raise BadHead("HTTP/1.0 does not support Transfer-Encoding")
 
         head.client = self._address
         head.secure = self._scheme == "https"
@@ -236,7 +239,7 @@ class ClientProtocol(asyncio.Protocol):
         try:
             route = self._find(method, host, url, head)
         except BadPath:
-            raise heads.BadHead("the path is ambiguous or contains dot segments") from None
+            raise BadHead("the path is ambiguous or contains dot segments") from None
         if isinstance(route, RouteAction):
             action = route
             backend = route.backend
@@ -253,7 +256,6 @@ class ClientProtocol(asyncio.Protocol):
             proxy_lines[0] = b"Host: " + action.host
             url = action.url
         length = int(head.length) if head.length else 0
-        self._parser.body_length = CHUNKED if chunked else length
         if chunked:
             proxy_lines.append(b"Transfer-Encoding: chunked")
         elif head.length is not None:
@@ -285,7 +287,7 @@ class ClientProtocol(asyncio.Protocol):
         self.deadline = 0.0
         exchange = self._receiving
         self._receiving = None
-        if self._parser.head.upgrade:
+        if self._asks_for_upgrade:
             # What follows is the new protocol if the backend agrees. Otherwise the response closes the connection.
             self._has_last_request = True
         if exchange is not None:

@@ -11,6 +11,7 @@ from functools import lru_cache
 from http import HTTPStatus
 from wsgiref.handlers import format_date_time
 
+from minik8s.net.http1.parser import BadHead
 from minik8s.util.world import current_world
 
 
@@ -54,6 +55,7 @@ _KINDS = {
     "expect": Kind.EXPECT,
 }
 #: The kinds in nearly every message. Python 3.11 is slow to look up a member of an enum.
+_PASS_KIND = Kind.PASS
 _HOST_KIND = Kind.HOST
 _LENGTH_KIND = Kind.LENGTH
 _CODING_KIND = Kind.CODING
@@ -61,12 +63,15 @@ _CONNECTION_KIND = Kind.CONNECTION
 _MAX_CACHED_NAMES = 1024
 _MAX_CACHED_NAME_LENGTH = 64
 _MAX_LENGTH_DIGITS = 19
+_REQUEST_LINE = re.compile(rb"([A-Z_-]+) +([^\x00-\x20\x7f]+) +HTTP/1\.(\d) *")
+_STATUS_LINE = re.compile(rb"HTTP/([1-9]\.\d) +([1-9]\d\d)(?:[ .](.*))?")
 _HOST = re.compile(rb"[\w.~:\[\]-]+")
 _TOKEN = re.compile(rb"[\w!#$%&'*+.^`|~-]+")
 _VISIBLE = re.compile(rb"[^\x00-\x20\x7f]+")
 _ABSOLUTE_URL = re.compile(rb"https?://([^/?]*)/?(.*)", re.IGNORECASE)
 #: After an upgrade to one of these, the client could send requests past the routing rules and their access control.
 _CARRIES_HTTP = re.compile(rb"(?<![\w-])(h2c?\b|(http|tls)(?![\w-]))", re.IGNORECASE)
+_SPACE = ord(" ")
 _CR = ord("\r")
 _LF = ord("\n")
 _SERVER = b"Server: minik8s"
@@ -89,14 +94,6 @@ class _KindCache(dict[bytes, Kind]):
 
 
 KINDS = _KindCache()
-
-
-class BadHead(ValueError):
-    """An HTTP head is invalid. ``status`` and the message make up the error response."""
-
-    def __init__(self, text: str, status: int = 400) -> None:
-        super().__init__(text)
-        self.status = status
 
 
 class Head:
@@ -195,6 +192,39 @@ class Head:
         if not hop_by_hop:
             return self.lines
         return [line for line in self.lines if line.partition(b":")[0].lower() not in hop_by_hop]
+
+
+def parse(lines: list[bytes], *, is_response: bool = False) -> Head:
+    """Parse the lines of a head, apart from the first. Raises BadHead. Only a response may repeat its length."""
+    head = Head()
+    for line in lines[1:]:
+        name, _, value = line.partition(b":")
+        if KINDS[name] is _PASS_KIND and value and value[0] == _SPACE:
+            head.lines.append(line)
+        else:
+            value = value.strip(b" \t")
+            if not (is_response and value == head.length and KINDS[name] is _LENGTH_KIND):
+                head.add(name, value)
+    return head
+
+
+def request_line(line: bytes) -> tuple[bytes, bytes, bool]:
+    """Return the method, the URL, and whether the version is HTTP/1.1. Raises BadHead."""
+    match = _REQUEST_LINE.fullmatch(line)
+    if match is None:
+        raise BadHead("malformed HTTP request")
+    method, url, minor_version = match.groups()
+    return method, url, minor_version != b"0"
+
+
+@lru_cache(16)
+def status_line(line: bytes) -> tuple[int, bytes, bool]:
+    """Return the status, the line to send on, and whether the version is HTTP/1.1. Raises BadHead."""
+    match = _STATUS_LINE.fullmatch(line)
+    if match is None:
+        raise BadHead("malformed status line")
+    version, status, reason = match.groups(b"")
+    return int(status), b"HTTP/1.1 %b %b" % (status, reason), version == b"1.1"
 
 
 def _tokens(value: bytes) -> set[bytes]:

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from typing import Generic, NamedTuple, TypeVar
 from urllib.parse import unquote_to_bytes
 
-from minik8s.addons.ingress.heads import BadHead
 from minik8s.apimachinery.meta import Object
+from minik8s.net.http1.parser import BadHead
 
 #: Size of the lookup cache, and the longest URL cached.
 _CACHE_SIZE = 4096

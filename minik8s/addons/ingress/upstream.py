@@ -1,7 +1,6 @@
 """Backend connections: a keep-alive pool, and response parsing that does not trust the backend's framing."""
 
 import asyncio
-import ssl
 from collections.abc import Callable
 from functools import cache
 from typing import Any, Protocol
@@ -10,8 +9,9 @@ from minik8s.addons.ingress import heads
 from minik8s.addons.ingress.actions import Timeouts, changed
 from minik8s.addons.ingress.backends import Address
 from minik8s.addons.ingress.exchange import LAST_CHUNK, ClientConnection, Exchange
-from minik8s.addons.ingress.parser import CHUNKED, RESPONSES, UNTIL_CLOSE, Parser, status_line
 from minik8s.net import relay
+from minik8s.net.http1.parser import CHUNKED, NGINX_RESPONSES, UNTIL_CLOSE, BadHead, Parser
+from minik8s.net.tls import servercerts
 
 CONNECT_SECONDS = 3.0
 #: Default timeout for a backend to begin its response.
@@ -23,6 +23,8 @@ _MAX_IDLE_PER_ENDPOINT = 64
 _SWITCHING_PROTOCOLS = 101
 _NO_CONTENT = 204
 _BODILESS_STATUSES = (_SWITCHING_PROTOCOLS, _NO_CONTENT, 304)
+#: HTTPS backends mostly have self-signed certificates, which name no pod IP.
+_unverified = cache(servercerts.unverified)
 
 
 class Expiring(Protocol):
@@ -54,9 +56,9 @@ class BackendProtocol(asyncio.Protocol):
         self._on_connected: Callable[[], None] | None = None
 
         # The response that is being parsed.
-        self._parser = Parser(RESPONSES, self.on_headers_complete, self.on_body, self.on_message_complete)
+        self._parser = Parser(NGINX_RESPONSES, self.on_headers_complete, self.on_body, self.on_message_complete)
         self._status = 0
-        self._is_http11 = True
+        self._stays_open = True
         self._output: list[bytes] = []  # serialized for the client, and not yet written
         self._head_sent = False
         self._send_chunked = False
@@ -86,7 +88,7 @@ class BackendProtocol(asyncio.Protocol):
         try:
             while position < len(data) and not self._complete:
                 position = self._parser.feed(data, position)
-        except heads.BadHead as error:
+        except BadHead as error:
             self._fail(f"malformed response from the endpoint: {error}")
             return
         if self._timeouts is not None:
@@ -130,7 +132,7 @@ class BackendProtocol(asyncio.Protocol):
             self.resume_reading()
         # Extra data would be mistaken for the next request's response.
         is_at_message_boundary = exchange.request_complete and not rest
-        if is_at_message_boundary and self._is_http11 and not self._parser.head.closes:
+        if is_at_message_boundary and self._stays_open:
             self._pool.keep(self)
         else:
             self.close()
@@ -172,21 +174,22 @@ class BackendProtocol(asyncio.Protocol):
 
     # --- the parser ---------------------------------------------------------------------------------------------
 
-    def on_headers_complete(self) -> None:
+    def on_headers_complete(self, lines: list[bytes]) -> int:
         exchange = self._exchange
         assert exchange is not None
-        status, first_line, self._is_http11 = status_line(self._parser.start_line)
+        head = heads.parse(lines, is_response=True)
+        status, first_line, is_http11 = heads.status_line(lines[0])
+        self._stays_open = is_http11 and not head.closes
         self._status = status
         if status == _SWITCHING_PROTOCOLS:
-            if not (exchange.upgrades and exchange.request_complete and self._parser.head.upgrades):
-                raise heads.BadHead("an unrequested protocol upgrade")
+            if not (exchange.upgrades and exchange.request_complete and head.upgrades):
+                raise BadHead("an unrequested protocol upgrade")
         elif status < 200:
-            return  # an interim response
-        self._send_head(exchange, status, first_line)
+            return 0  # an interim response
+        return self._send_head(exchange, status, first_line, head)
 
-    def _send_head(self, exchange: Exchange, status: int, first_line: bytes) -> None:
-        """Serialize the response head for the client, with the proxy's own framing headers."""
-        head = self._parser.head
+    def _send_head(self, exchange: Exchange, status: int, first_line: bytes, head: heads.Head) -> int:
+        """Serialize the response head for the client, with the proxy's own framing. Return the body's length."""
         framing = []
         if head.coding is not None and head.coding.lower() == b"identity":
             head.coding = None
@@ -194,10 +197,6 @@ class BackendProtocol(asyncio.Protocol):
         has_body = exchange.method != b"HEAD" and status not in _BODILESS_STATUSES
         self._ends_at_close = has_body and not chunked and head.length is None
         self._send_chunked = has_body and head.length is None and exchange.is_http11
-        if self._ends_at_close:
-            self._parser.body_length = UNTIL_CLOSE
-        elif has_body:
-            self._parser.body_length = CHUNKED if head.length is None else int(head.length)
         if status == _SWITCHING_PROTOCOLS:
             framing = [b"Connection: Upgrade", b"Upgrade: " + head.upgrade]
         elif head.length is not None and status != _NO_CONTENT:
@@ -216,6 +215,11 @@ class BackendProtocol(asyncio.Protocol):
         self._head_sent = True
         exchange.response_started = True
         self.deadline = 0.0
+        if not has_body:
+            return 0
+        if head.length is not None:
+            return int(head.length)
+        return CHUNKED if chunked else UNTIL_CLOSE
 
     def on_body(self, body: bytes) -> None:
         if self._send_chunked:
@@ -366,7 +370,7 @@ class Pool:
         try:
             async with asyncio.timeout(timeouts.connect if timeouts else CONNECT_SECONDS):
                 await asyncio.get_running_loop().create_connection(
-                    lambda: connection, *endpoint, ssl=_unverified_tls_context() if tls else None
+                    lambda: connection, *endpoint, ssl=_unverified() if tls else None
                 )
         except OSError as error:
             if connection._transport is not None:  # noqa: SLF001
@@ -374,12 +378,3 @@ class Pool:
             connection._on_connected = None  # noqa: SLF001
             self.failing[endpoint] = self.clock() + _FAILING_SECONDS
             exchange.unreachable(timed_out=isinstance(error, TimeoutError))
-
-
-@cache
-def _unverified_tls_context() -> ssl.SSLContext:
-    """Return the TLS context for HTTPS backends, whose certificates are mostly self-signed and name no pod IP."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    return context

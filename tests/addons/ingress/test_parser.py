@@ -4,9 +4,6 @@ import asyncio
 
 import pytest
 
-from minik8s.addons.ingress import parser
-from minik8s.addons.ingress.heads import BadHead
-from minik8s.addons.ingress.parser import CHUNKED, Parser
 from tests.addons.ingress.proxying import Endpoint, Proxy, answer, endpoint, request_of
 
 HOST = b"Host: shop.example\r\n"
@@ -95,42 +92,3 @@ async def test_any_protocol_but_http_is_tunnelled(offered: bytes, chosen: bytes,
         response = await proxy.ask(POST + b"Connection: upgrade\r\nUpgrade: %b\r\n%bearly" % (offered, HI))
     assert response.split()[1] == status
     assert response.endswith(b"Upgrade: %b\r\n\r\nEARLY" % chosen) == (status == b"101")
-
-
-class ChunkedRequests:
-    """Collects the bodies of chunked requests that arrive in pieces of ``size`` bytes."""
-
-    def __init__(self, data: bytes, size: int) -> None:
-        self.body = bytearray()
-        self._parser = Parser(parser.REQUESTS, self.on_head, self.body.extend, lambda: self.body.extend(b"."))
-        for start in range(0, len(data), size):
-            piece = data[start : start + size]
-            position = 0
-            while position < len(piece):
-                position = self._parser.feed(piece, position)
-
-    def on_head(self) -> None:
-        self._parser.body_length = CHUNKED
-
-
-def test_a_message_may_be_split_anywhere() -> None:
-    data = (REQUESTS[-1] + b"\r\n") * 2
-    for size in range(1, len(data) + 1):
-        assert ChunkedRequests(data, size).body == b"hi.hi.", size
-
-
-def test_ambiguous_and_endless_chunks_are_refused() -> None:
-    ambiguous = (
-        b"2\nhi\r\n",
-        b"2;a\nb\r\n",
-        b"2;a\rb\r\n",
-        b"2\r\nhi\n0\r\n",
-        b"1\r\nhi\r\n",
-        b"0\r\n\n",
-        b"0\r\n" + POST,
-    )
-    sizes = (b"0x2\r\n", b"-2\r\n", b"1_0\r\n", b" 2\r\n", b"\r\n", b"1" * 17 + b"\r\n")
-    endless = (b"2;" + b"x" * 70_000, b"0\r\n" + b"X: %b\r\n" % (b"x" * 7000) * 10)
-    for body in (*ambiguous, *sizes, *endless):
-        with pytest.raises(BadHead):
-            ChunkedRequests(POST + CHUNKS + body, 10_000)

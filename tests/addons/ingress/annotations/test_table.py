@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.addons.ingress.heads import BadHead
 from minik8s.addons.ingress.routes import BadPath
+from minik8s.net.http1.parser import BadHead
 from tests.addons.ingress.annotations.site import HOST, Table, served
 from tests.addons.ingress.objects import backend
 

@@ -1,42 +1,32 @@
-"""A minimal HTTP/1.1 server for the health and metrics endpoints and the JSON gateway.
+"""A minimal HTTP/1.1 server, for health and metrics endpoints and the store's JSON gateway.
 
-Requests are read by ``httpstream``: uvicorn would add about 5 MB to a member that runs alone, and slow its start. A
-handler gets an ``Exchange``, which streams the request body and sends a whole or chunked response.
+uvicorn would add about 5 MB to each process, and slow its start. A handler gets an ``Exchange``, which streams the
+request body and sends a whole or chunked response.
 """
 
 import asyncio
 import logging
+import socket
+import ssl
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Any
 from urllib.parse import parse_qs, unquote
 from wsgiref.handlers import format_date_time
 
+from minik8s.net.http1.heads import RequestHead
+from minik8s.net.http1.parser import GO, BadHead
+from minik8s.net.http1.reading import read_body, read_head
 from minik8s.net.httprequest import encode_response_head
-from minik8s.net.httpstream import HttpError, RequestHead, read_body, read_head
+from minik8s.util import wait
 
 log = logging.getLogger(__name__)
 
-_MAX_HEAD = 64 * 1024
 _IDLE_SECONDS = 120.0
-# Like etcd's default --cors: any origin is allowed, since authorization does not depend on the origin.
-_CORS = {
-    "Access-Control-Allow-Headers": "accept, content-type, authorization",
-    "Access-Control-Allow-Methods": "POST, GET, OPTIONS, PUT, DELETE",
-    "Access-Control-Allow-Origin": "*",
-}
+_MAX_BODY = 1 << 16
 TEXT = "text/plain; charset=utf-8"
 JSON = "application/json"
 
 Handler = Callable[["Exchange"], Awaitable[None]]
-
-
-class BadRequest(Exception):
-    """The request is malformed or too large. The message is sent to the client."""
-
-    def __init__(self, status: int, text: str) -> None:
-        super().__init__(text)
-        self.status = status
 
 
 class Exchange:
@@ -45,10 +35,8 @@ class Exchange:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, head: bytes, max_body: int) -> None:
         self._reader = reader
         self._writer = writer
-        try:
-            self._head = RequestHead(head)
-        except HttpError as error:
-            raise BadRequest(400, str(error)) from None
+        self.transport = writer.transport
+        self._head = RequestHead(head)
         self.method = self._head.method
         path, _, query = self._head.target.partition("?")
         self.path = unquote(path)
@@ -59,11 +47,13 @@ class Exchange:
         self._max_body = max_body
         self._body_started = False
         self.answered = False
+        #: Headers for whichever response is sent.
+        self.response_headers: dict[str, str] = {}
 
     # ---- the request
 
     async def parts(self) -> AsyncIterator[bytes]:
-        """Yield the request body in chunks. Raises ``BadRequest`` if it is too large or malformed."""
+        """Yield the request body in chunks. Raises ``BadHead`` if it is too large or malformed."""
         self._body_started = True
         if self.headers.get("expect", "").lower() == "100-continue":
             self._writer.write(encode_response_head(100))
@@ -72,14 +62,14 @@ class Exchange:
             async for part in read_body(self._reader, self._head.chunked, self._head.length or 0):
                 total += len(part)
                 if total > self._max_body:
-                    raise BadRequest(413, "the body is too large")
+                    break
                 yield part
-            if self._head.chunked:
-                await read_head(self._reader)
         except asyncio.IncompleteReadError:
             raise ConnectionResetError("the client disconnected during its request") from None
-        except (ValueError, HttpError):
-            raise BadRequest(400, "malformed chunked encoding") from None
+        except ValueError:
+            raise BadHead("malformed chunked encoding") from None
+        if total > self._max_body:
+            raise BadHead("the body is too large", 413)
 
     async def body(self) -> bytes:
         return b"".join([part async for part in self.parts()])
@@ -94,14 +84,11 @@ class Exchange:
 
     async def reply(self, status: int, kind: str, body: str | bytes, headers: dict[str, str] | None = None) -> None:
         data = body.encode() if isinstance(body, str) else body
-        self._write_head(status, {"Content-Type": kind, **(headers or {}), "Content-Length": str(len(data))})
+        content_type = {"Content-Type": kind} if kind else {}
+        self._write_head(status, {**content_type, **(headers or {}), "Content-Length": str(len(data))})
         if self.method != "HEAD":
             self._writer.write(data)
         await self._writer.drain()
-
-    def preflight(self) -> None:
-        """Respond to a CORS preflight request."""
-        self._write_head(200, {"Content-Length": "0"})
 
     async def refuse(self, status: int, text: str, headers: dict[str, str] | None = None) -> None:
         """Send a plain-text error response."""
@@ -128,7 +115,7 @@ class Exchange:
     def _write_head(self, status: int, headers: dict[str, str]) -> None:
         assert not self.answered, "an exchange has one answer"
         self.answered = True
-        headers = {**_CORS, **headers, "Date": format_date_time(time.time())}
+        headers = {**self.response_headers, **headers, "Date": format_date_time(time.time())}
         if not self.keep_alive:
             headers["Connection"] = "close"
         self._writer.write(encode_response_head(status, headers.items()))
@@ -139,54 +126,67 @@ class WebServer:
     ``protocol``.
     """
 
-    def __init__(self, handler: Handler, max_body: int) -> None:
+    def __init__(self, handler: Handler, max_body: int = _MAX_BODY, idle: float = _IDLE_SECONDS) -> None:
+        """A connection is closed after ``idle`` seconds without a request."""
         self._handler = handler
         self._max_body = max_body
+        self._idle = idle
         self._listeners: list[asyncio.Server] = []
-        self._writers: set[asyncio.StreamWriter] = set()
+        self._connections: dict[asyncio.Task[None], asyncio.StreamWriter] = {}
 
     def protocol(self) -> asyncio.StreamReaderProtocol:
         """Return a protocol instance for a connection accepted by another listener."""
-        return asyncio.StreamReaderProtocol(asyncio.StreamReader(limit=_MAX_HEAD), self._serve)
+        return asyncio.StreamReaderProtocol(asyncio.StreamReader(limit=GO.max_head), self._accept)
 
-    async def listen(self, host: str, port: int, context: Any = None) -> None:
+    async def listen(self, host: str, port: int, context: ssl.SSLContext | None = None) -> None:
         loop = asyncio.get_running_loop()
         self._listeners.append(await loop.create_server(self.protocol, host, port, ssl=context))
 
+    async def listen_on(self, bound: socket.socket, context: ssl.SSLContext | None = None) -> None:
+        loop = asyncio.get_running_loop()
+        self._listeners.append(await loop.create_server(self.protocol, sock=bound, ssl=context))
+
     def stop(self) -> None:
+        """Stop listening, and close each connection after what was written to it."""
         for listener in self._listeners:
             listener.close()
-        for writer in list(self._writers):
+        for writer in list(self._connections.values()):
             writer.close()
 
+    async def abort(self) -> None:
+        """Stop listening, break all connections, and wait until their handlers have ended."""
+        for writer in list(self._connections.values()):
+            writer.transport.abort()
+        self.stop()
+        await wait.cancel(*self._connections)
+
+    def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        task = asyncio.create_task(self._serve(reader, writer))
+        self._connections[task] = writer
+        task.add_done_callback(lambda _: self._connections.pop(task).close())
+
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._writers.add(writer)
         try:
             while await self._exchange(reader, writer):
                 pass
-        except (OSError, HttpError) as error:
+        except (OSError, asyncio.IncompleteReadError) as error:
             log.debug("HTTP connection ended: %s", error)  # the client disconnected or sent nothing
-        finally:
-            self._writers.discard(writer)
-            writer.close()
+        except Exception:
+            log.exception("an HTTP handler failed")
 
     async def _exchange(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> bool:
         """Serve one request. Return whether the connection can be reused."""
-        async with asyncio.timeout(_IDLE_SECONDS):
-            head = await read_head(reader)
         try:
-            exchange = Exchange(reader, writer, head, self._max_body)
-        except BadRequest as error:
+            async with asyncio.timeout(self._idle):
+                exchange = Exchange(reader, writer, await read_head(reader), self._max_body)
+        except BadHead as error:
             writer.write(encode_response_head(error.status, [("Connection", "close")]) + f"{error}\n".encode())
             await writer.drain()
             return False
         try:
-            if exchange.method == "OPTIONS":
-                exchange.preflight()
-            else:
-                await self._handler(exchange)
+            await self._handler(exchange)
             await exchange.skip_rest()
-        except BadRequest as error:
+        except BadHead as error:
             exchange.keep_alive = False
             if not exchange.answered:
                 await exchange.refuse(error.status, f"{error}\n")

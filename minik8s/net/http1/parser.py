@@ -1,32 +1,33 @@
-"""Splits a byte stream into HTTP/1 messages. It accepts what nginx accepts, unless the framing is ambiguous. No I/O.
+"""Splits a byte stream into HTTP/1 messages. It accepts what Go or nginx accepts, unless the framing is ambiguous.
 
-httptools cannot do this: it knows a fixed list of methods, and refuses a URL that is not ASCII. Leniency is safe here
-because the proxy writes every head and chunk anew, so the next hop never sees the odd form.
+httptools cannot do this: it knows a fixed list of methods, and refuses a URL that is not ASCII. Leniency is safe
+because our proxies write every head anew, so the next hop never sees the odd form. There is no I/O here.
 """
 
 import re
 from collections.abc import Callable
-from functools import lru_cache
 from typing import NamedTuple
 
-from minik8s.addons.ingress.heads import KINDS, BadHead, Head, Kind
-
-#: What ``Parser.body_length`` may be instead of a number of bytes.
+#: What a body's length may be instead of a number of bytes.
 CHUNKED = -1
 UNTIL_CLOSE = -2
-_REQUEST_LINE = re.compile(rb"([A-Z_-]+) +([^\x00-\x20\x7f]+) +HTTP/1\.(\d) *")
-_STATUS_LINE = re.compile(rb"HTTP/([1-9]\.\d) +([1-9]\d\d)(?:[ .](.*))?")
-_CHUNK_SIZE = rb"0?([0-9a-fA-F]{1,15})[ \t]*(?:;[^\r\n\0]*)?"
+_NGINX_CHUNK_SIZE = rb"0?([0-9a-fA-F]{1,15})[ \t]*(?:;[^\r\n\0]*)?"
 _TRAILER = re.compile(rb"[^\s:]+:[^\r]*\r\n")
 _BLANK_LINE = re.compile(rb"\n\r?\n")
 _NUL = 0
-_SPACE = ord(" ")
-_PASS = Kind.PASS
 _LINE_ENDS = b"\r\n"
 
 
+class BadHead(ValueError):
+    """An HTTP message is invalid. ``status`` and the text make up the error response."""
+
+    def __init__(self, text: str, status: int = 400) -> None:
+        super().__init__(text)
+        self.status = status
+
+
 class Syntax(NamedTuple):
-    """What differs between requests and responses."""
+    """What differs between servers, and between requests and responses."""
 
     #: The limit in bytes on a head, on the line before a chunk, and on the trailers.
     max_head: int
@@ -36,34 +37,77 @@ class Syntax(NamedTuple):
     beginning: re.Pattern[bytes]
     #: Matches what stands between the data of two chunks: the end of a line, and a line with the size.
     chunk_boundary: re.Pattern[bytes]
+    #: Whether blank lines may come before a message. Some peers send one after a body.
+    skips_blank_lines: bool = True
 
 
-REQUESTS = Syntax(1 << 16, False, re.compile(rb"[A-Z_-].*"), re.compile(rb"(\r\n)?%b\r\n" % _CHUNK_SIZE))
-RESPONSES = Syntax(1 << 17, True, re.compile(rb"H|HT|HTT|HTTP"), re.compile(rb"(\r?\n)?%b\r?\n" % _CHUNK_SIZE))
+NGINX_REQUESTS = Syntax(
+    max_head=1 << 16,
+    mixes_line_ends=False,
+    beginning=re.compile(rb"[A-Z_-].*"),
+    chunk_boundary=re.compile(rb"(\r\n)?%b\r\n" % _NGINX_CHUNK_SIZE),
+)
+NGINX_RESPONSES = Syntax(
+    max_head=1 << 17,
+    mixes_line_ends=True,
+    beginning=re.compile(rb"H|HT|HTT|HTTP"),
+    chunk_boundary=re.compile(rb"(\r?\n)?%b\r?\n" % _NGINX_CHUNK_SIZE),
+)
+#: For both directions. A head's lines may end in LF alone, as servers written as shell scripts need; a chunk's may not.
+GO = Syntax(
+    max_head=1 << 16,
+    mixes_line_ends=True,
+    beginning=re.compile(rb"[^\r\n].*", re.DOTALL),
+    chunk_boundary=re.compile(rb"(\r\n)?([0-9a-fA-F]{1,16})(?:;[^\r\n]*|[ \t]*)\r\n"),
+    skips_blank_lines=False,
+)
 
 
 class Parser:
-    """Parses the messages of one connection. ``on_head`` finds ``start_line`` and ``head``, and sets ``body_length``.
+    """Parses the messages of one connection. ``on_head`` gets a head's lines, and returns the body's length.
 
     Each ``_read`` method is a state. It takes the input and a position, and returns the position after what it has
     consumed, which is the same one if it needs more input.
     """
 
     def __init__(
-        self, syntax: Syntax, on_head: Callable[[], None], on_body: Callable[[bytes], None], on_end: Callable[[], None]
+        self,
+        syntax: Syntax,
+        on_head: Callable[[list[bytes]], int],
+        on_body: Callable[[bytes], None],
+        on_end: Callable[[], None],
     ) -> None:
         self._syntax = syntax
         self._on_head = on_head
         self._on_body = on_body
         self._on_end = on_end
-        self.start_line = b""
-        self.head = Head()
-        self.body_length = 0
         #: The beginning of a head or line that is not complete yet.
         self.pending = b""
         self._remaining = 0  # of the body, the chunk, or the limit on trailers
         self._follows_chunk = False
         self._state: Callable[[Parser, bytes, int], int] | None = None  # None between messages
+
+    @property
+    def wanted(self) -> int | None:
+        """How many of the next bytes are the body's data: None if all are, and 0 if a line comes next.
+
+        A caller that reads no more than that never takes what follows the message.
+        """
+        if self._state is Parser._read_until_close:
+            return None
+        return self._remaining if self._state in (Parser._read_data, Parser._read_chunks) else 0
+
+    def begin_body(self, length: int) -> None:
+        """Expect a body of this length. Call it between messages, if the head was read elsewhere."""
+        if length == 0:
+            self._on_end()
+        elif length > 0:
+            self._remaining = length
+            self._state = Parser._read_data
+        else:
+            self._remaining = 0
+            self._follows_chunk = False
+            self._state = Parser._read_chunks if length == CHUNKED else Parser._read_until_close
 
     def feed(self, data: bytes, position: int = 0) -> int:
         """Parse from ``position`` to the end of one message or of the data, and return that place. Raises BadHead."""
@@ -87,7 +131,7 @@ class Parser:
         return offset + position
 
     def _read_head(self, data: bytes, start: int) -> int:
-        if data[start] in _LINE_ENDS:  # some peers send one after a body
+        if data[start] in _LINE_ENDS and self._syntax.skips_blank_lines:
             return len(data) - len(data[start:].lstrip(_LINE_ENDS))
         searched = max(len(self.pending) - 2, 0) if self.pending else start
         blank_line = _BLANK_LINE.search(data, searched)
@@ -104,32 +148,10 @@ class Parser:
         if _NUL in text or not (ends_all_in_crlf or self._has_acceptable_line_ends(text)):
             raise BadHead("the head has a NUL, or ambiguous line ends")
 
-        head = Head()
-        for line in lines[1:-1]:
-            name, _, value = line.partition(b":")
-            if KINDS[name] is _PASS and value and value[0] == _SPACE:
-                head.lines.append(line)
-            else:
-                value = value.strip(b" \t")
-                repeats_length = value == head.length and KINDS[name] is Kind.LENGTH
-                if not (repeats_length and self._syntax is RESPONSES):
-                    head.add(name, value)
-        self.start_line = lines[0]
-        self.head = head
-        self.body_length = 0
-        self._on_head()
-
-        if self.body_length > 0:
-            self._remaining = self.body_length
-            self._state = Parser._read_data
-            return self._read_data(data, end) if end < len(data) else end
-        if self.body_length == 0:
-            self._on_end()
-        else:
-            self._remaining = 0
-            self._follows_chunk = False
-            self._state = Parser._read_chunks if self.body_length == CHUNKED else Parser._read_until_close
-        return end
+        del lines[-1]
+        length = self._on_head(lines)
+        self.begin_body(length)
+        return self._read_data(data, end) if length > 0 and end < len(data) else end
 
     def _has_acceptable_line_ends(self, head: bytes) -> bool:
         return b"\r" not in (head.replace(b"\r\n", b"") if self._syntax.mixes_line_ends else head)
@@ -167,7 +189,7 @@ class Parser:
             self._remaining = end - position
             size_line = position + len(b"\r\n") if self._follows_chunk else position
             if data.find(b"\n", size_line) >= 0:
-                raise BadHead("malformed chunk")
+                raise _bad_chunk(data[position:], self._follows_chunk)
         if body := b"".join(pieces):
             self._on_body(body)
         return position
@@ -188,23 +210,12 @@ class Parser:
         return end
 
 
-def request_line(line: bytes) -> tuple[bytes, bytes, bool]:
-    """Return the method, the URL, and whether the version is HTTP/1.1. Raises BadHead."""
-    match = _REQUEST_LINE.fullmatch(line)
-    if match is None:
-        raise BadHead("malformed HTTP request")
-    method, url, minor_version = match.groups()
-    return method, url, minor_version != b"0"
-
-
-@lru_cache(16)
-def status_line(line: bytes) -> tuple[int, bytes, bool]:
-    """Return the status, the line to send on, and whether the version is HTTP/1.1. Raises BadHead."""
-    match = _STATUS_LINE.fullmatch(line)
-    if match is None:
-        raise BadHead("malformed status line")
-    version, status, reason = match.groups(b"")
-    return int(status), b"HTTP/1.1 %b %b" % (status, reason), version == b"1.1"
+def _bad_chunk(text: bytes, follows_chunk: bool) -> BadHead:
+    """Return Go's error for ``text``, which stands where a chunk boundary should."""
+    if follows_chunk and not text.startswith(b"\r\n"):
+        return BadHead("malformed chunked encoding")
+    size_line = (text[2:] if follows_chunk else text).partition(b"\n")[0]
+    return BadHead("invalid byte in chunk length" if size_line.endswith(b"\r") else "chunked line ends with bare LF")
 
 
 def _too_long() -> BadHead:
