@@ -9,13 +9,13 @@ import json
 import logging
 from collections.abc import Callable
 from http import HTTPStatus
-from typing import Any
 
-from minik8s.componentbase.serving import asgi
+from minik8s.net.http1.server import JSON, Exchange, WebServer
 from minik8s.net.httprequest import Headers, encode_response_head
 from minik8s.proxy.tracker import ChangeTracker
 
 log = logging.getLogger(__name__)
+_IDLE_SECONDS = 5.0
 
 
 class ServiceHealthServer:
@@ -28,7 +28,7 @@ class ServiceHealthServer:
         self._tracker = tracker
         self._healthy = healthy
         self._address = address or ("0.0.0.0" if tracker.family == 4 else "::")
-        self._servers: dict[int, tuple[str, asyncio.Server]] = {}
+        self._servers: dict[int, tuple[str, WebServer]] = {}
         self._changed = asyncio.Event()
 
     @property
@@ -48,7 +48,7 @@ class ServiceHealthServer:
                 await self._sync()
         finally:
             for _, server in self._servers.values():
-                server.close()
+                server.stop()
 
     async def _sync(self) -> None:
         wanted: dict[int, str] = {}
@@ -58,18 +58,21 @@ class ServiceHealthServer:
                 wanted[ports[0].health_check_node_port] = service
         for number, (service, server) in list(self._servers.items()):
             if wanted.get(number) != service:
-                server.close()
+                server.stop()
                 del self._servers[number]
         for number, service in wanted.items():
             if number not in self._servers:
                 await self._listen(number, service)
 
     async def _listen(self, number: int, service: str) -> None:
-        async def app(scope: Any, receive: Any, send: Any) -> None:
-            await asgi.respond(send, *self._response(service))
+        async def serve(exchange: Exchange) -> None:
+            status, headers, body = self._response(service)
+            exchange.close_afterwards()
+            await exchange.reply(status, JSON, body, dict(headers))
 
+        server = WebServer(serve, idle=_IDLE_SECONDS)
         try:
-            server = await asyncio.get_running_loop().create_server(asgi.protocol_factory(app), self._address, number)
+            await server.listen(self._address, number)
             self._servers[number] = service, server
         except OSError as error:
             log.warning("%s: no health checks on port %d: %s", service, number, error)

@@ -5,25 +5,23 @@ It speaks HTTPS when given a certificate, else HTTP. A check is a named callable
 failure message; ``?verbose`` lists the checks.
 """
 
-import asyncio
 import logging
 import socket
+import ssl
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
-from urllib.parse import parse_qs
 
 from minik8s.componentbase import liveness, upstream
 from minik8s.componentbase.options import Serving
-from minik8s.componentbase.serving.connection import Server, configure, listen, secure
+from minik8s.componentbase.serving import tls
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
+from minik8s.net.http1.server import TEXT, Exchange, WebServer
+from minik8s.net.listeners import listen
 from minik8s.util.world import current_world
-
-if TYPE_CHECKING:
-    import uvicorn
 
 log = logging.getLogger(__name__)
 
-_PLAIN_TEXT = "text/plain; charset=utf-8"
+#: An idle TLS connection holds large buffers.
+_IDLE_SECONDS = 30.0
 
 Check = Callable[[], str | None]
 
@@ -50,8 +48,7 @@ class HealthServer:
         self.render_health: Callable[[bool], tuple[int, str]] | None = None
         #: Metrics that never change, in Prometheus' text format, to append to ``/metrics``.
         self.constant_metrics = ""
-        self._server: object | None = None
-        self._task: asyncio.Task[None] | None = None
+        self._server = WebServer(self._serve, idle=_IDLE_SECONDS)
 
     @classmethod
     def from_options(cls, options: Serving) -> "HealthServer":
@@ -92,17 +89,17 @@ class HealthServer:
             return 500, f"{report}{endpoint} check failed\n"
         return 200, f"{report}{endpoint} check passed\n" if verbose else "ok"
 
-    def _respond(self, scope: dict[str, Any]) -> tuple[int, str, str]:
+    def _respond(self, request: Exchange) -> tuple[int, str, str]:
         """Return the status code, text and media type of the response to a request."""
-        path = scope["path"].removesuffix("/") or "/"
-        if scope["method"] not in ("GET", "HEAD"):
-            return 405, "Method Not Allowed", _PLAIN_TEXT
+        path = request.path.removesuffix("/") or "/"
+        if request.method not in ("GET", "HEAD"):
+            return 405, "Method Not Allowed", TEXT
         if path in ("/healthz", "/livez", "/readyz"):
-            query = parse_qs(scope["query_string"].decode("latin-1"), keep_blank_values=True)
-            code, text = self._run_checks(path, verbose="verbose" in query)
-            if self.render_health and path != "/readyz" and "verbose" not in query:
+            verbose = "verbose" in request.query
+            code, text = self._run_checks(path, verbose=verbose)
+            if self.render_health and path != "/readyz" and not verbose:
                 return *self.render_health(code == 200), "application/json"
-            return code, text, _PLAIN_TEXT
+            return code, text, TEXT
         if path == "/metrics" and self._metrics:
             # Imported on the first scrape: most processes of a short-lived cluster are never scraped.
             from prometheus_client import generate_latest
@@ -111,37 +108,24 @@ class HealthServer:
         if path == "/metrics/slis" and self._metrics:
             return 200, self._slis.render(), MEDIA_TYPE
         if path in self._texts:
-            return 200, self._texts[path], _PLAIN_TEXT
-        return 404, upstream.limit_at(path) or "Not Found", _PLAIN_TEXT
+            return 200, self._texts[path], TEXT
+        return 404, upstream.limit_at(path) or "Not Found", TEXT
 
-    async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
-        """Handle a request as plain ASGI; a framework for four paths would cost memory in every process."""
-        await self._send(send, *self._respond(scope))
-
-    @staticmethod
-    async def _send(send: Any, code: int, text: str, media_type: str = _PLAIN_TEXT) -> None:
-        body = text.encode()
-        headers = [(b"content-type", media_type.encode()), (b"content-length", b"%d" % len(body))]
-        await send({"type": "http.response.start", "status": code, "headers": headers})
-        await send({"type": "http.response.body", "body": body})
+    async def _serve(self, exchange: Exchange) -> None:
+        code, text, media_type = self._respond(exchange)
+        await exchange.reply(code, media_type, text)
 
     async def start(self, listener: socket.socket | None = None) -> None:
         """Start serving on ``listener``, or on the configured address. Raises OSError, naming the address, if the port
         is taken.
         """
-        config = configure(self)
-        self._secure(config)
+        context = self._tls_context()
         listener = listener or listen(self.host, self.port)
         self.port = listener.getsockname()[1]
-        server = Server(config)
-        self._server = server
-        self._task = asyncio.create_task(server.serve(sockets=[listener]), name="health")
+        await self._server.listen_on(listener, context)
 
-    def _secure(self, config: "uvicorn.Config") -> None:
-        secure(config, *self._tls)
+    def _tls_context(self) -> ssl.SSLContext | None:
+        return tls.context(*self._tls)
 
     async def stop(self) -> None:
-        if self._task is None:
-            return
-        self._server.stop()  # type: ignore[union-attr]
-        await self._task
+        await self._server.abort()

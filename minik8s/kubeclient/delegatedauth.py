@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -36,18 +36,29 @@ class DelegatingAuthenticator:
 
     async def authenticate(self, scope: Mapping[str, Any]) -> User | None:
         """Return the user of the request in this ASGI scope, or None if it must get 401."""
+        connection = scope["connection"]
+        values = (value.decode("latin-1") for name, value in scope["headers"] if name == b"authorization")
+        return await self.identify(connection.subject, values, connection.shutdown)
+
+    async def identify(
+        self,
+        certificate_subject: Callable[[], Mapping[str, list[str]] | None],
+        authorizations: Iterable[str],
+        close: Callable[[], None],
+    ) -> User | None:
+        """Like :meth:`authenticate`, for any server. ``close`` must end the connection after the response."""
         is_rejected = False
         try:
-            subject = scope["connection"].subject()
+            subject = certificate_subject()
         except CertificateError as error:
             log.info("unable to authenticate the client certificate: %s", error)
-            scope["connection"].shutdown()  # only a new connection can bring a renewed certificate
+            close()  # only a new connection can bring a renewed certificate
             is_rejected = True
             subject = None
         if subject is not None and subject.get("commonName"):
             groups = (*subject.get("organizationName", ()), _AUTHENTICATED)
             return User(subject["commonName"][-1], groups)
-        token = _bearer(scope["headers"])
+        token = _bearer(authorizations)
         if token and self._client is not None:
             return await self._review_token(self._client, token)
         has_credentials = token or is_rejected
@@ -124,10 +135,9 @@ def _now() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _bearer(headers: Any) -> str:
-    for name, value in headers:
-        if name == b"authorization":
-            scheme, _, token = value.decode("latin-1").partition(" ")
-            if scheme.lower() == "bearer":
-                return str(token.strip())
+def _bearer(authorizations: Iterable[str]) -> str:
+    for value in authorizations:
+        scheme, _, token = value.partition(" ")
+        if scheme.lower() == "bearer":
+            return token.strip()
     return ""

@@ -3,16 +3,16 @@
 """
 
 import logging
+import ssl
 import tempfile
-from typing import Any
-
-import uvicorn
+from functools import partial
 
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import SecureServing
-from minik8s.componentbase.serving import connection
+from minik8s.componentbase.serving import tls
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.kubeclient.delegatedauth import DelegatingAuthenticator, DelegatingAuthorizer
+from minik8s.net.http1.server import Exchange
 from minik8s.net.tls.tlsfiles import key_pair
 
 log = logging.getLogger(__name__)
@@ -42,29 +42,30 @@ class SecureHealthServer(HealthServer):
         client = self._clients.get(options.authorization_kubeconfig)
         self._authorizer = DelegatingAuthorizer(client, _CACHE_SECONDS, _CACHE_SECONDS) if client else None
 
-    def _secure(self, config: uvicorn.Config) -> None:
-        config.http = connection.Protocol
-        connection.secure(config, *self._tls, self._options.client_ca_file, tls=self._options)
+    def _tls_context(self) -> ssl.SSLContext | None:
+        return tls.context(*self._tls, self._options.client_ca_file, tls=self._options)
 
-    async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
-        if not self._is_open(scope["path"]) and (refusal := await self._refusal(scope)):
-            await self._send(send, *refusal)
+    async def _serve(self, exchange: Exchange) -> None:
+        if not self._is_open(exchange.path) and (refusal := await self._refusal(exchange)):
+            await exchange.refuse(*refusal)
         else:
-            await super().__call__(scope, receive, send)
+            await super()._serve(exchange)
 
     def _is_open(self, path: str) -> bool:
         allowed = ["/" + pattern.removeprefix("/") for pattern in self._options.authorization_always_allow_paths]
         prefixes = tuple(pattern.removesuffix("*") for pattern in allowed if pattern.endswith("*"))
         return not self._options.restricts_callers or path in allowed or path.startswith(prefixes)
 
-    async def _refusal(self, scope: dict[str, Any]) -> tuple[int, str] | None:
+    async def _refusal(self, exchange: Exchange) -> tuple[int, str] | None:
         """Return the status code and text with which to refuse a request, or None if it is authorized."""
-        user = await self._authenticator.authenticate(scope)
+        subject = partial(tls.subject, exchange.transport)
+        authorization = exchange.headers.get("authorization", "")
+        user = await self._authenticator.identify(subject, [authorization], exchange.close_afterwards)
         if user is None:
             return 401, "Unauthorized"
         if "system:masters" in user.groups:
             return None
-        attributes = {"verb": scope["method"].lower(), "path": scope["path"]}
+        attributes = {"verb": exchange.method.lower(), "path": exchange.path}
         try:
             if self._authorizer and await self._authorizer.allows(user, "nonResourceAttributes", attributes):
                 return None

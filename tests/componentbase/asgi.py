@@ -1,4 +1,4 @@
-"""Calls an ASGI application."""
+"""Sends a request to a health server."""
 
 import httpx
 

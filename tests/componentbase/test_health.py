@@ -1,4 +1,6 @@
 import socket
+import subprocess
+import sys
 
 import pytest
 
@@ -48,3 +50,10 @@ async def test_the_error_for_a_port_in_use_names_the_port() -> None:
         port = taken.getsockname()[1]
         with pytest.raises(OSError, match=rf"cannot listen on 127.0.0.1:{port}"):
             await HealthServer("127.0.0.1", port).start()
+
+
+def test_health_endpoints_load_neither_uvicorn_nor_prometheus_client() -> None:
+    program = "import sys, minik8s.kubeclient.secureserving; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()
+    assert "minik8s.componentbase.health" in loaded
+    assert not {"uvicorn", "prometheus_client"} & set(loaded)

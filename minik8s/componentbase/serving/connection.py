@@ -8,22 +8,17 @@ unknown upgrade.
 import asyncio
 import contextlib
 import ssl
-from collections.abc import Sequence
 from typing import Any
 
 import httptools
 import uvicorn.server
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol
 
-from minik8s.componentbase.options import TlsOptions
+from minik8s.componentbase.serving import tls
 from minik8s.net import relay
 from minik8s.net.httprequest import escape_non_ascii
-from minik8s.net.listeners import CIPHERS as CIPHERS
 from minik8s.net.listeners import handed_over as handed_over
 from minik8s.net.listeners import listen as listen
-from minik8s.net.tls import clientcerts, tlspolicy
-from minik8s.net.tls.tlsfiles import TlsFiles
-from minik8s.net.x509.certificate import COMMON_NAME, ORGANIZATION
 
 #: How much a client may send after an upgrade request, before the response.
 _MAX_EARLY_BYTES = 1 << 20
@@ -72,15 +67,8 @@ class Protocol(HttpToolsProtocol):
             send.__self__.disconnected = True
 
     def subject(self) -> dict[str, list[str]] | None:
-        """Return the client certificate's subject, as ``{"commonName": [...], "organizationName": [...]}``.
-
-        Return None if there is no certificate. Raises CertificateError for an invalid one.
-        """
-        chain = clientcerts.verified(self.transport.get_extra_info("ssl_object"))
-        if chain is None:
-            return None
-        attributes = {"commonName": COMMON_NAME, "organizationName": ORGANIZATION}
-        return {name: values for name, oid in attributes.items() if (values := chain[0].subject_values(oid))}
+        """Return the subject of the client's certificate, as :func:`tls.subject` does."""
+        return tls.subject(self.transport)
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Break the reference cycles, so that the TLS buffers are freed now and not by a later collection."""
@@ -230,36 +218,8 @@ class Server(uvicorn.server.Server):
         self._stop.set()
 
 
-def secure(
-    config: uvicorn.Config,
-    cert_file: str,
-    key_file: str,
-    *authorities: str,
-    tls: TlsOptions | None = None,
-    alpn: Sequence[str] = (),
-) -> ssl.SSLContext | None:
-    """Enable TLS on a uvicorn config, reloading the files when they change, and return the TLS context. If
-    ``cert_file`` is empty, the server stays plain HTTP and None is returned.
-
-    ``authorities`` are CA files. If any is given, clients are asked for a certificate (see ``clientcerts``).
-    ``alpn`` lists the protocols to offer, the preferred one first.
-    """
-
-    def make() -> ssl.SSLContext:
-        context = clientcerts.ServerContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(cert_file, key_file or None)
-        context.set_ciphers(CIPHERS)
-        if alpn:
-            context.set_alpn_protocols(alpn)
-        if tls is not None and tls.restricts_tls:
-            tlspolicy.restrict(context, tls.tls_min_version, tls.tls_cipher_suites)
-        context.request_certificates(authorities)
-        context.latest = lambda: files.recent_context()
-        return context
-
+def secure(config: uvicorn.Config, *files: str, **options: Any) -> ssl.SSLContext | None:
+    """Enable TLS on a uvicorn config, and return its context. The arguments are those of :func:`tls.context`."""
     config.load()
-    if not cert_file:
-        return None
-    files = TlsFiles((cert_file, key_file, *authorities), make)
-    config.ssl = files.listener()
+    config.ssl = tls.context(*files, **options)
     return config.ssl

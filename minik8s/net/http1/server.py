@@ -90,6 +90,10 @@ class Exchange:
             self._writer.write(data)
         await self._writer.drain()
 
+    def close_afterwards(self) -> None:
+        """End the connection after the response. Call it before that begins."""
+        self.keep_alive = False
+
     async def refuse(self, status: int, text: str, headers: dict[str, str] | None = None) -> None:
         """Send a plain-text error response."""
         await self.reply(status, TEXT, text, {**(headers or {}), "X-Content-Type-Options": "nosniff"})
