@@ -6,7 +6,7 @@ from collections.abc import Iterable
 Headers = Iterable[tuple[str, str]]
 
 
-def header_lines(headers: Headers) -> str:
+def _header_lines(headers: Headers) -> str:
     """Return the headers as lines that end in CRLF. Raises ValueError if a name or value contains a line break."""
     lines = [f"{name}: {value}\r\n" for name, value in headers]
     text = "".join(lines)
@@ -24,16 +24,14 @@ def encode_response_head(status: int, headers: Headers = ()) -> bytes:
     """Return the status line, the headers and the blank line after them."""
     from http import HTTPStatus  # short commands do without it
 
-    return f"HTTP/1.1 {status:d} {HTTPStatus(status).phrase}\r\n{header_lines(headers)}\r\n".encode("latin-1")
+    return f"HTTP/1.1 {status:d} {HTTPStatus(status).phrase}\r\n{_header_lines(headers)}\r\n".encode("latin-1")
 
 
-def encode_head(method: str, target: str, headers: Headers, encoded: str = "") -> bytes:
+def encode_head(method: str, target: str, headers: Headers) -> bytes:
     """Return the request line, the headers and the blank line after them.
 
-    ``encoded`` holds further headers from :func:`header_lines`, for those that a client sends with every request.
     Raises ValueError if the target or a header contains a line break.
     """
     if "\r" in target or "\n" in target:
         raise ValueError("a request's path must be one line")
-    lines = encoded + header_lines(headers) if headers else encoded
-    return f"{method} {target} HTTP/1.1\r\n{lines}\r\n".encode("latin-1", "replace")
+    return f"{method} {target} HTTP/1.1\r\n{_header_lines(headers)}\r\n".encode("latin-1", "replace")

@@ -17,6 +17,7 @@ from minik8s.kubeclient.transport.wire import (
     ConnectionBroken,
     Exchange,
     ReadTimeout,
+    Request,
     Response,
     ResponseReader,
     Transport,
@@ -35,14 +36,14 @@ class _Connection(ResponseReader):
         self._socket = sock
         self.reusable = False
 
-    def send(self, request: bytes, timeout: float) -> Exchange:
+    def send(self, request: Request, timeout: float) -> Exchange:
         exchange = Exchange()
         self._exchange = exchange
         self._until_close = False
         self.reusable = False
         self._socket.settimeout(timeout)
         try:
-            self._socket.sendall(request)
+            self._socket.sendall(request.head + request.body)
         except OSError as error:
             raise ConnectionBroken(socketerror.reason(error)) from error
         return exchange
@@ -123,7 +124,7 @@ class BlockingClient(Transport):
         super().__init__(*args, proxy_url=proxy_url, **kwargs)
         self._idle: _Connection | None = None
 
-    async def _round_trip(self, request: bytes, timeout: float) -> Exchange:
+    async def _round_trip(self, request: Request, timeout: float) -> Exchange:
         connection = self._acquire()
         try:
             exchange = connection.send(request, timeout)
@@ -134,7 +135,7 @@ class BlockingClient(Transport):
         return exchange
 
     async def _stream(
-        self, request: bytes, timeout: float, read_timeout: float | None
+        self, request: Request, timeout: float, read_timeout: float | None
     ) -> AsyncGenerator[bytes | Response, None]:
         connection = self._acquire()
         try:
@@ -177,7 +178,7 @@ class BlockingClient(Transport):
 
     def send_get(self, path: str, timeout: float) -> socket.socket:
         """Send a GET on a new connection and return its socket, for a caller that has its own select loop."""
-        request = self._encode("GET", path, None, None, None)
+        request = self._new_request("GET", path, None, None, None)
         sock = self._connect(timeout)
         try:
             _Connection(sock).send(request, timeout)

@@ -7,7 +7,7 @@ from typing import Any, Protocol
 
 import httptools
 
-from minik8s.kubeclient.transport.wire import ConnectionBroken, Exchange, ResponseReader, TransportError
+from minik8s.kubeclient.transport.wire import ConnectionBroken, Exchange, Request, ResponseReader, TransportError
 from minik8s.net import keepalive, socketerror
 
 #: A connection used this recently is reused without polling it for a hang-up.
@@ -54,7 +54,7 @@ class Channel(Protocol):
 
     last_activity: float
 
-    def send(self, request: bytes, *, streaming: bool) -> AsyncExchange: ...
+    def send(self, request: Request, *, streaming: bool) -> AsyncExchange: ...
 
     def on_consumed(self, exchange: AsyncExchange, chunk: bytes) -> None: ...
 
@@ -157,13 +157,13 @@ class Http1Connection(ResponseReader, asyncio.Protocol):
         poller.register(sock.fileno(), getattr(select, "POLLRDHUP", select.POLLHUP))
         return bool(poller.poll(0))
 
-    def send(self, request: bytes, *, streaming: bool) -> AsyncExchange:
+    def send(self, request: Request, *, streaming: bool) -> AsyncExchange:
         exchange = AsyncExchange(streaming=streaming)
         self._exchange = exchange
         self._until_close = False
         self._received = 0
         self.last_activity = self._pool.clock()
-        self._transport.write(request)
+        self._transport.write(request.head + request.body)
         return exchange
 
     def on_consumed(self, exchange: AsyncExchange, chunk: bytes) -> None:

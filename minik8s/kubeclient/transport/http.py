@@ -16,6 +16,7 @@ from minik8s.kubeclient.transport.wire import (
     ConnectionBroken,
     Exchange,
     ReadTimeout,
+    Request,
     Response,
     Transport,
     through_proxy,
@@ -50,7 +51,7 @@ class HttpClient(Transport):
     def clock(self) -> float:
         return asyncio.get_running_loop().time()
 
-    async def _round_trip(self, request: bytes, timeout: float) -> Exchange:
+    async def _round_trip(self, request: Request, timeout: float) -> Exchange:
         async with self._in_flight:
             connection = await self._acquire()
             exchange = connection.send(request, streaming=False)
@@ -67,7 +68,7 @@ class HttpClient(Transport):
         return exchange
 
     async def _stream(
-        self, request: bytes, timeout: float, read_timeout: float | None
+        self, request: Request, timeout: float, read_timeout: float | None
     ) -> AsyncGenerator[bytes | Response, None]:
         async with self._connecting_streams:
             connection = await self._acquire()

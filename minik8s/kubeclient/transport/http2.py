@@ -8,6 +8,7 @@ HTTP/2 gets the HTTP/1.1 of :mod:`.http`.
 import asyncio
 import contextlib
 import functools
+import itertools
 import ssl
 from collections.abc import AsyncGenerator, Callable
 from typing import Any
@@ -19,6 +20,7 @@ from minik8s.kubeclient.transport.wire import (
     ConnectionBroken,
     Exchange,
     ReadTimeout,
+    Request,
     Response,
     TransportError,
 )
@@ -57,14 +59,14 @@ class Http2Client(HttpClient):
         self._expects_http2 = self._context is not None
         self._dialing = asyncio.Lock()
 
-    async def _round_trip(self, request: bytes, timeout: float) -> Exchange:
+    async def _round_trip(self, request: Request, timeout: float) -> Exchange:
         for _ in range(_MAX_RESENDS):
             with contextlib.suppress(_Unprocessed):
                 return await super()._round_trip(request, timeout)
         return await super()._round_trip(request, timeout)
 
     async def _stream(
-        self, request: bytes, timeout: float, read_timeout: float | None
+        self, request: Request, timeout: float, read_timeout: float | None
     ) -> AsyncGenerator[bytes | Response, None]:
         for resends in range(_MAX_RESENDS + 1):
             try:
@@ -217,15 +219,16 @@ class _RequestStream(Stream):
         session.next_id += 2
         self.last_activity = session.loop.time()
 
-    def send(self, request: bytes, *, streaming: bool) -> AsyncExchange:
+    def send(self, request: Request, *, streaming: bool) -> AsyncExchange:
         session = self.connection
         self.exchange = AsyncExchange(streaming=streaming)
         if session.is_retired:
             self.exchange.fail(ConnectError(str(session.error or ConnectionBroken.closed_by_server())))
             return self.exchange
         session.streams[self.id] = self
-        head, _, body = request.partition(b"\r\n\r\n")
-        session.write(frames.header_frames(self.id, session.prefix + _header_block(head), not body, session.peer_frame))
+        body = request.body
+        block = session.prefix + _header_block(request)
+        session.write(frames.header_frames(self.id, block, not body, session.peer_frame))
         session.prefix = b""
         if body:
             self.write(body)
@@ -292,18 +295,19 @@ class _RequestStream(Stream):
         self.connection.close_if_drained()
 
 
-def _header_block(head: bytes) -> bytes:
-    """Translate an HTTP/1.1 request head whose first header is Host. It is encoded before the protocol is known."""
-    request_line, _, lines = head.decode("latin-1").partition("\r\n")
-    method, _, target = request_line.removesuffix(" HTTP/1.1").partition(" ")
-    start = headers.encode(((":method", method), (":scheme", "https"), (":path", target)))
-    return start + b"".join(map(_field, lines.split("\r\n")))
+def _header_block(request: Request) -> bytes:
+    start = headers.encode(((":method", request.method), (":scheme", "https"), (":path", _latin1(request.target))))
+    return start + b"".join(itertools.starmap(_field, request.headers))
 
 
 @functools.lru_cache(128)
-def _field(line: str) -> bytes:
-    name, _, value = line.partition(": ")
-    return headers.encode([(":authority" if name == "host" else name.lower(), value.strip(" \t"))])
+def _field(name: str, value: str) -> bytes:
+    return headers.encode([(":authority" if name == "host" else _latin1(name.lower()), _latin1(value.strip(" \t")))])
+
+
+def _latin1(text: str) -> str:
+    """Replace the characters that have no byte, as the head for HTTP/1.1 does."""
+    return text.encode("latin-1", "replace").decode("latin-1")
 
 
 def _as_headers(fields: list[Field]) -> dict[str, str]:

@@ -14,7 +14,7 @@ from urllib.parse import quote, urlencode, urlsplit
 import httptools
 
 from minik8s.net import socketerror
-from minik8s.net.httprequest import encode_head, header_lines
+from minik8s.net.httprequest import encode_head
 
 #: Seconds for the TCP and TLS handshakes together; client-go's dial timeout.
 CONNECT_TIMEOUT = 30.0
@@ -48,6 +48,22 @@ class ReadTimeout(TransportError):
     @classmethod
     def after(cls, seconds: float | None) -> "ReadTimeout":
         return cls(f"no data from the server for {seconds:g} s")
+
+
+class Request:
+    """A request for either version of HTTP. Raises ValueError if its target or a header has a line break.
+
+    The first header is ``host``. ``head`` is the encoded head for HTTP/1.1.
+    """
+
+    __slots__ = ("body", "head", "headers", "method", "target")
+
+    def __init__(self, method: str, target: str, headers: list[tuple[str, str]], body: bytes) -> None:
+        self.method = method
+        self.target = target
+        self.headers = headers
+        self.body = body
+        self.head = encode_head(method, target, headers)
 
 
 class Response:
@@ -136,7 +152,7 @@ def through_proxy(proxy_url: str, host: str, port: int) -> socket.socket:
 
 
 class Transport:
-    """The base class of HTTP transports to one server. It encodes requests; subclasses do the I/O.
+    """The base class of HTTP transports to one server. It builds requests; subclasses do the I/O.
 
     ``context`` returns the TLS context for each new connection; None means no TLS. ``proxy_url`` is the kubeconfig's
     ``proxy-url``.
@@ -160,7 +176,7 @@ class Transport:
         self._server_name = (server_name or parts.hostname) if self._context is not None else None
         self._prefix = parts.path.rstrip("/")
         self._proxy_url = proxy_url
-        self._common_headers = header_lines({"host": parts.netloc.rpartition("@")[2], **(headers or {})}.items())
+        self._common_headers = list({"host": parts.netloc.rpartition("@")[2], **(headers or {})}.items())
 
     async def request(
         self,
@@ -173,7 +189,7 @@ class Transport:
         timeout: float,
     ) -> Response:
         """Send a request and return the complete response. ``timeout`` is the longest wait for data, in seconds."""
-        exchange = await self._round_trip(self._encode(method, path, params, headers, content), timeout)
+        exchange = await self._round_trip(self._new_request(method, path, params, headers, content), timeout)
         return Response(exchange.status, exchange.headers, b"".join(exchange.chunks))
 
     def stream(
@@ -189,7 +205,7 @@ class Transport:
 
         ``timeout`` applies until the headers arrive, ``read_timeout`` (None for no limit) between chunks.
         """
-        return self._stream(self._encode("GET", path, params, headers, None), timeout, read_timeout)
+        return self._stream(self._new_request("GET", path, params, headers, None), timeout, read_timeout)
 
     async def sleep(self, seconds: float) -> None:
         raise NotImplementedError
@@ -197,14 +213,14 @@ class Transport:
     async def close(self) -> None:
         raise NotImplementedError
 
-    async def _round_trip(self, request: bytes, timeout: float) -> Exchange:
-        """Send an encoded request, and return its exchange once that is complete."""
+    async def _round_trip(self, request: Request, timeout: float) -> Exchange:
+        """Send a request, and return its exchange once that is complete."""
         raise NotImplementedError
 
     def _stream(
-        self, request: bytes, timeout: float, read_timeout: float | None
+        self, request: Request, timeout: float, read_timeout: float | None
     ) -> AsyncGenerator[bytes | Response, None]:
-        """Send an encoded request, and yield what :meth:`stream` does."""
+        """Send a request, and yield what :meth:`stream` does."""
         raise NotImplementedError
 
     def _connect_error(self, error: OSError, timeout: float) -> ConnectError:
@@ -212,20 +228,20 @@ class Transport:
             return ConnectError(f"no connection to {self._host}:{self._port} within {timeout:g} s")
         return ConnectError(f"cannot connect to {self._host}:{self._port}: {socketerror.reason(error)}")
 
-    def _encode(
+    def _new_request(
         self,
         method: str,
         path: str,
         params: Mapping[str, Any] | None,
         headers: Mapping[str, str] | None,
         content: bytes | None,
-    ) -> bytes:
+    ) -> Request:
         target = self._prefix + path
         if not path.isascii() or " " in path:
             target = quote(target, safe=_PATH_SAFE)
         if params:
             target += ("&" if "?" in target else "?") + urlencode(params)
-        lines = self._common_headers + header_lines(headers.items()) if headers else self._common_headers
+        all_headers = [*self._common_headers, *(headers or {}).items()]
         if content is not None or method not in ("GET", "HEAD", "DELETE"):
-            lines += f"content-length: {len(content or b'')}\r\n"
-        return encode_head(method, target, (), lines) + (content or b"")
+            all_headers.append(("content-length", str(len(content or b""))))
+        return Request(method, target, all_headers, content or b"")
