@@ -11,7 +11,7 @@ KUBECONFIG = {
     "current-context": "c",
     "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
     "clusters": [{"name": "c", "cluster": {"server": "https://127.0.0.1:1", "insecure-skip-tls-verify": True}}],
-    "users": [{"name": "u", "user": {"exec": {"command": "false"}}}],
+    "users": [{"name": "u", "user": {"exec": {"command": "false", "interactiveMode": "Never"}}}],
 }
 
 

@@ -26,6 +26,7 @@ _NOT_FOUND = {
     "clusters": 'no server found for cluster "{}"',
     "users": 'auth info "{}" does not exist',
 }
+_EXEC_GROUP = "client.authentication.k8s.io"
 _CREDENTIALS = ("token", "tokenFile", "username", "client-certificate", "client-certificate-data")
 Verifying = Callable[[bytes], ssl.SSLContext]
 
@@ -339,6 +340,8 @@ def _login(user: dict[str, Any], cluster: dict[str, Any], may_exec: Callable[[st
         raise InvalidConfig(f"auth-provider {name!r} is not supported: use an exec plugin (for oidc, kubelogin)")
     if user.get("token") and (user.get("username") or user.get("password")):
         raise InvalidConfig("a user may have a token or a username and password, not both")
+    if user.get("exec"):
+        _check_interactive_mode(user["exec"])
     needs_plugin = user.get("exec") and not any(map(user.get, _CREDENTIALS))
     if needs_plugin and (may_exec is None or may_exec(user["exec"].get("command") or "")):
         from minik8s.kubeclient.config.execplugin import ExecPluginError, run_exec_plugin
@@ -356,6 +359,17 @@ def _login(user: dict[str, Any], cluster: dict[str, Any], may_exec: Callable[[st
         _file(user, "tokenFile")  # fail now if it is unreadable
         login["token_file"] = user["tokenFile"]
     return login
+
+
+def _check_interactive_mode(plugin: dict[str, Any]) -> None:
+    """Raise InvalidConfig unless the plugin says whether it may use the terminal. Before ``v1`` that is optional."""
+    mode = plugin.get("interactiveMode")
+    is_optional = plugin.get("apiVersion") in (f"{_EXEC_GROUP}/v1beta1", f"{_EXEC_GROUP}/v1alpha1")
+    remedy = "set it to Never, IfAvailable or Always in the user's exec section"
+    if not mode and not is_optional:
+        raise InvalidConfig(f"interactiveMode must be specified to use exec authentication plugin: {remedy}")
+    if mode and mode not in ("Never", "IfAvailable", "Always"):
+        raise InvalidConfig(f"invalid interactiveMode {mode!r}: {remedy}")
 
 
 def _repeated(name: str, suffix: str, values: Iterable[str]) -> dict[str, str]:

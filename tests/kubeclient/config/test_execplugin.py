@@ -48,4 +48,19 @@ def test_exec_plugin_supplies_the_token(tmp_path: Path) -> None:
 )
 def test_exec_plugin_failure_is_reported_with_its_cause(tmp_path: Path, program: dict[str, Any], why: str) -> None:
     with pytest.raises(ConfigError, match=why):
+        Config.load(kubeconfig(tmp_path, {**program, "interactiveMode": "Never"}))
+
+
+@pytest.mark.parametrize(
+    ("version", "mode", "why"),
+    [
+        ("v1", "", "interactiveMode must be specified.*set it to Never, IfAvailable or Always"),
+        ("v1beta1", "never", "invalid interactiveMode 'never'"),
+        ("v1", "IfAvailable", "false failed"),
+        ("v1beta1", "", "false failed"),
+    ],
+)
+def test_a_v1_plugin_runs_only_with_an_interactive_mode(tmp_path: Path, version: str, mode: str, why: str) -> None:
+    program = {"command": "false", "apiVersion": f"client.authentication.k8s.io/{version}", "interactiveMode": mode}
+    with pytest.raises(ConfigError, match=why):
         Config.load(kubeconfig(tmp_path, program))

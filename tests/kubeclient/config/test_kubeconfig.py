@@ -115,9 +115,10 @@ def test_an_exec_plugin_beside_the_kubeconfig_may_give_a_certificate(tmp_path: P
     answer = json.dumps({"status": {"clientCertificateData": "-----CERT", "clientKeyData": "-----KEY"}})
     (tmp_path / "login").write_text(f"#!/bin/sh\necho '{answer}'\n")
     (tmp_path / "login").chmod(0o700)
-    config = Config.load(kubeconfig(tmp_path, user={"exec": {"command": "./login"}}))
+    config = Config.load(kubeconfig(tmp_path, user={"exec": {"command": "./login", "interactiveMode": "Never"}}))
     assert (config.cert, config.key) == (b"-----CERT", b"-----KEY")
-    assert Config.load(kubeconfig(tmp_path, user={"exec": {"command": "false"}, "token": "t"})).token == "t"
+    unused = {"command": "false", "interactiveMode": "Never"}
+    assert Config.load(kubeconfig(tmp_path, user={"exec": unused, "token": "t"})).token == "t"
 
 
 @pytest.mark.parametrize(
