@@ -25,6 +25,8 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Generic
 
+import orjson
+
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, ObjectT, ReadOnlyObject
 from minik8s.componentbase import handlererrors
@@ -141,11 +143,12 @@ class Reflector(abc.ABC, Generic[ObjectT]):
 
     async def _relist(self) -> None:
         # Not resourceVersion=0: a server ignores the limit with that, and decoding one large response blocks the loop.
+        # orjson also decodes the watch, so a cached object is the same whichever way it came.
         objects: dict[str, ObjectT] = {}
         continue_token = ""
         while True:
             page: v1.List[Any] = await self.resource.list(
-                self.namespace, limit=_PAGE_SIZE, continue_=continue_token, **self._selectors
+                self.namespace, limit=_PAGE_SIZE, continue_=continue_token, parse=orjson.loads, **self._selectors
             )
             kind = page["kind"].removesuffix("List")
             for item in page["items"]:

@@ -342,8 +342,9 @@ class ResourceClient(Generic[ObjectT]):
         resource_version: str = "",
         limit: int = 0,
         continue_: str = "",
+        parse: Callable[[bytes], Any] = jsontext.loads,
     ) -> v1.List[ObjectT]:
-        """List objects and return the List object. As upstream, its items have no kind."""
+        """List objects and return the List object. As upstream, its items have no kind. ``parse`` decodes the JSON."""
         params = {
             "labelSelector": label_selector,
             "fieldSelector": field_selector,
@@ -351,7 +352,8 @@ class ResourceClient(Generic[ObjectT]):
             "limit": limit or "",
             "continue": continue_,
         }
-        object_list = await self.client.json("GET", self.path(namespace), params=params, headers=self._accept_list)
+        response = await self.client.request("GET", self.path(namespace), params=params, headers=self._accept_list)
+        object_list = parse(response.content)
         if object_list.get("items", ()) is None:  # some Go servers encode an empty list as null
             object_list["items"] = []
         return object_list
