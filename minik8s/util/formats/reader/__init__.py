@@ -14,7 +14,7 @@ PyYAML is imported only when the input is not JSON. docs/reference/files.md has 
 """
 
 from minik8s.util.formats.reader.envfile import env_file
-from minik8s.util.formats.reader.scalars import KUBECTL, VERBATIM, YAML_1_2, Dialect
+from minik8s.util.formats.reader.scalars import KUBECTL, VERBATIM, Dialect
 from minik8s.util.formats.reader.source import InvalidJSON, Limits, ReadError, decode, read_bytes, read_stream
 from minik8s.util.formats.reader.streams import (
     Document,
@@ -29,7 +29,6 @@ from minik8s.util.formats.reader.streams import (
 __all__ = [
     "KUBECTL",
     "VERBATIM",
-    "YAML_1_2",
     "Dialect",
     "Document",
     "InvalidJSON",

@@ -1,10 +1,9 @@
 """Env files: ``NAME=value`` lines, with no quoting and no expansion. Upstream: kubectl's ``cmd/util/env_file.go``."""
 
-import codecs
 import os
 from collections.abc import Mapping
 
-from minik8s.util.formats.reader.source import ReadError, check_line_ends, check_size, decode
+from minik8s.util.formats.reader.source import check_line_ends, decode
 
 #: The characters for which Go's ``unicode.IsSpace`` is true.
 _SPACES = "\t\n\v\f\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
@@ -14,10 +13,7 @@ def env_file(data: bytes, source: str, environment: Mapping[str, str] = os.envir
     """Parse an env file into ``(line, name, value)`` entries. A bare name takes its value from ``environment``; names
     are not validated.
     """
-    check_size(len(data), source)
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        raise ReadError(source, 1, "an env file cannot be UTF-16; save it as UTF-8")
-    content = decode(data, source)
+    content = decode(data, source, utf16=False)
     check_line_ends(content, source)
     entries = []
     for number, line in enumerate(content.split("\n"), 1):

@@ -83,8 +83,6 @@ class Dialect(NamedTuple):
 
 
 KUBECTL = Dialect(resolve, resolve, merge_overrides=True)
-#: go-yaml v3, as in kustomize and kind. Keys stay as they are written.
-YAML_1_2 = Dialect(resolve_1_2, str)
 #: Every scalar but null stays as it is written: what go-yaml puts into a field of type string.
 VERBATIM = Dialect(_verbatim, str)
 

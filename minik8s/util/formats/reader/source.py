@@ -2,7 +2,6 @@
 package raise.
 """
 
-import codecs
 import os
 import re
 from typing import IO, NamedTuple
@@ -16,6 +15,8 @@ _ENTRY_MARKS = (",", "[", "{", "- ", ": ", "? ", "-\n", ":\n", "?\n")
 MAX_ENTRIES = 3_000_000
 MAX_DOCUMENTS = 100_000
 _CHUNK_BYTES = 1 << 16
+#: With two NULs after it, the little-endian mark is that of UTF-32.
+_UTF16_MARK = re.compile(rb"\xfe\xff|\xff\xfe(?!\0\0)")
 
 
 class Limits(NamedTuple):
@@ -91,14 +92,12 @@ def check_documents(count: int, source: str) -> None:
         raise ReadError(source, 0, f"more than the limit of {MAX_DOCUMENTS:,} documents; split it into several files")
 
 
-def decode(data: bytes | str, source: str) -> str:
+def decode(data: bytes | str, source: str, *, utf16: bool = True) -> str:
     """Decode UTF-8, or UTF-16 with a byte order mark, and drop the mark. Raises ReadError for invalid bytes."""
     check_size(len(data), source)
     if isinstance(data, str):
         data = data.encode(errors="surrogatepass")
-    if data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
-        raise ReadError(source, 1, "the file is encoded as UTF-32; save it as UTF-8")
-    encoding = "UTF-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "UTF-8"
+    encoding = "UTF-16" if utf16 and _UTF16_MARK.match(data) else "UTF-8"
     try:
         return data.decode(encoding).removeprefix("\ufeff")
     except UnicodeDecodeError as error:

@@ -91,9 +91,12 @@ def test_boms_utf16_and_crlf_are_decoded(text: str, newline: str, encoding: str)
 
 @pytest.mark.parametrize(
     ("encoding", "cause"),
-    [("latin-1", "line 2: byte 0xeb is not valid UTF-8"), ("utf-32", "UTF-32")],
+    [
+        ("latin-1", "line 2: byte 0xeb is not valid UTF-8"),
+        ("utf-32", "line 1: byte 0xff is not valid UTF-8; save the file as UTF-8"),
+    ],
 )
-def test_unsupported_encoding_is_named_in_the_error(encoding: str, cause: str) -> None:
+def test_unsupported_encoding_is_refused_with_the_remedy(encoding: str, cause: str) -> None:
     with pytest.raises(reader.ReadError, match=cause):
         reader.load("a: 1\nb: Zoë\n".encode(encoding), "f")
 
@@ -151,10 +154,6 @@ def test_lines_of_fields_count_from_the_top_of_the_file() -> None:
         assert [second.line_of("b", 1, "d"), second.line_of("b", 1, "absent"), second.line_of()] == [7, 6, 3]
 
 
-def test_yaml_1_2_keeps_words_and_a_mappings_own_keys() -> None:
-    assert reader.load("y: on\n<<: {y: 1, n: true}", "f", reader.YAML_1_2) == {"y": "on", "n": True}
-
-
 @pytest.mark.parametrize(
     ("text", "limit"),
     [
@@ -169,7 +168,7 @@ def test_yaml_1_2_keeps_words_and_a_mappings_own_keys() -> None:
     ],
     ids=lambda text: text[:20],
 )
-def test_exceeded_limit_is_named_in_the_error(text: str, limit: str) -> None:
+def test_exceeded_limit_is_refused_with_the_remedy(text: str, limit: str) -> None:
     with pytest.raises(reader.ReadError, match=limit):
         values(text)
 
@@ -188,7 +187,7 @@ def test_env_files_keep_values_as_written() -> None:
     assert reader.env_file(data, "f", {"FROM_SHELL": "hi"}) == expected
     with pytest.raises(reader.ReadError, match="CR alone"):
         reader.env_file(b"A=1\rB=2\n", "f")
-    with pytest.raises(reader.ReadError, match="cannot be UTF-16"):
+    with pytest.raises(reader.ReadError, match="not valid UTF-8; save the file as UTF-8"):
         reader.env_file("A=1".encode("utf-16"), "f")
 
 
