@@ -9,7 +9,7 @@ from typing import Any
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.net.varint import encode_varint
+from minik8s.net.protowire import encode_varint
 
 MEDIA_TYPE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 

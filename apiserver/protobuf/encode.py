@@ -18,7 +18,7 @@ from minik8s.apiserver.protobuf.decode import EPOCH, MACHINERY, MAGIC, WRAPPERS,
 from minik8s.apiserver.protobuf.memo import Memo
 from minik8s.apiserver.protobuf.wire import DOUBLE, EXTENSIONS, FIXED64, LENGTH_DELIMITED, SCHEMA, VARINT
 from minik8s.componentbase.flags import duration
-from minik8s.net.varint import encode_varint
+from minik8s.net.protowire import encode_varint
 from minik8s.util.preemption import checkpoint, checkpointed
 
 #: Encodes a value, without its field's tag and length.

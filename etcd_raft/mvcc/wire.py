@@ -6,7 +6,7 @@ a thousand messages would dominate the cost of a range.
 
 from collections.abc import Iterable, Sequence
 
-from minik8s.net.varint import encode_varint
+from minik8s.net.protowire import encode_varint
 
 # Protobuf tags: the field's number, shifted left by three bits, plus its wire type.
 _HEADER = 0x0A  # of every response

@@ -9,7 +9,7 @@ import grpc
 import grpc.aio
 
 from minik8s.apimachinery.release import MINOR
-from minik8s.net.varint import encode_varint
+from minik8s.net.protowire import encode_varint
 
 _CHANNEL_OPTIONS = (("grpc.enable_http_proxy", 0), ("grpc.primary_user_agent", f"kube-probe/1.{MINOR}"))
 _SERVICE_TAG = b"\x0a"  # field 1, length-delimited

@@ -1,4 +1,4 @@
-"""Decode the protobuf wire format without a schema.
+"""The protobuf wire format without a schema. Upstream: ``protowire``.
 
 Malformed input raises ValueError, IndexError or EOFError.
 """
@@ -64,3 +64,20 @@ def varint(data: bytes, position: int) -> tuple[int, int]:
         shift += 7
         if shift > 63:
             raise ValueError("integer overflow")
+
+
+def encode_varint(number: int) -> bytes:
+    """Encode an integer as a varint. A negative number becomes its 64-bit two's complement."""
+    if 0 <= number < 0x80:
+        return bytes((number,))
+    if 0 < number < 0x4000:
+        return bytes((number & 0x7F | 0x80, number >> 7))
+    if 0 < number < 0x200000:
+        return bytes((number & 0x7F | 0x80, number >> 7 & 0x7F | 0x80, number >> 14))
+    number &= 0xFFFFFFFFFFFFFFFF
+    out = bytearray()
+    while number > 0x7F:
+        out.append(number & 0x7F | 0x80)
+        number >>= 7
+    out.append(number)
+    return bytes(out)

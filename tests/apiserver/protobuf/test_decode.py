@@ -5,7 +5,7 @@ import random
 import pytest
 
 from minik8s.apiserver.protobuf import MalformedBody, decode_body
-from minik8s.net.varint import encode_varint
+from minik8s.net.protowire import encode_varint
 from tests.apiserver.protobuf.wire import body, field, pair
 
 

@@ -1,6 +1,6 @@
 """Builds protobuf messages byte by byte."""
 
-from minik8s.net.varint import encode_varint
+from minik8s.net.protowire import encode_varint
 
 
 def field(number: int, value: bytes | str | int) -> bytes:
