@@ -19,7 +19,7 @@ _KEY = "settings."
 
 
 class Report(NamedTuple):
-    """``digest`` is empty for an earlier release, and may start with :data:`REFUSED`. A worker has no ``plane``."""
+    """``digest`` is empty before the first report, and may start with :data:`REFUSED`. A worker has no ``plane``."""
 
     machine: str
     digest: str

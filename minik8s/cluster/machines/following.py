@@ -159,8 +159,6 @@ class _SettingsFollower:
         node = self._nodes.get(machine.name(spec))
         with contextlib.suppress(ApiError, TransportError):  # perhaps for lack of the new settings
             config = await tokens.read_network_config(self._client)
-            if not adoption.own(spec, config, node):  # or `up` would take this for an earlier release, and not wait
-                await adoption.report(self._client, spec, "starting")
         if machine.is_control_plane(spec):
             shared = await self._read_store(spec, config)
         else:
@@ -186,8 +184,8 @@ class _SettingsFollower:
         return self._shared
 
     async def _share(self, config: dict[str, str]) -> None:
-        """Finish what an interrupted ``up`` has left, and move the settings that an earlier release has published."""
-        if "settings" in config or time.monotonic() > self._due:
+        """Finish what an interrupted ``up`` has left."""
+        if "settings" in config or time.monotonic() > self._due:  # the key is stored by <= 0.3.0
             await tokens.share_with_workers(self._client, self._shared)
             self._due = time.monotonic() + _STORE_PERIOD
         elif config.get("digest") != sharedsettings.digest(self._shared):

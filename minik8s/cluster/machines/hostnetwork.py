@@ -12,7 +12,6 @@ import logging
 import shutil
 import socket
 import time
-from ipaddress import IPv4Network
 from urllib.parse import urlsplit
 
 from minik8s.api import podnetworks
@@ -43,8 +42,6 @@ _LEASE = "minik8s-gateway"
 _RESYNC_PERIOD = 30.0
 #: Seconds between looks at the WireGuard sessions and at the spec, and before a retry.
 _POLL_PERIOD = 2.0
-#: Seconds to wait for the list of control planes, which an earlier release lets no node read.
-_LIST_TIMEOUT = 5.0
 #: Makes the holder renew every 4 s, as other leaders with standbys do.
 _RENEW_DEADLINE = 6.0
 _ANNOUNCE_PERIOD = 5.0
@@ -80,10 +77,7 @@ class HostNetwork:
         await self._services.run()
 
     async def _sync_forever(self) -> None:
-        await self._nodes.wait_synced()
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_LIST_TIMEOUT):
-                await self._planes.wait_synced()
+        await asyncio.gather(self._nodes.wait_synced(), self._planes.wait_synced())
         resync_at = 0.0
         while True:
             self._changed.clear()
@@ -171,10 +165,9 @@ class HostNetwork:
         origin = next((plane for plane in planes if plane.bridged), None)
         known_addresses = {*(plane.address for plane in planes), *meshed(self._nodes.list()).values()}
         tunnel = spec.joined.wireguard
-        if tunnel and not tunnel["key"]:  # the origin is gone, or has been off since the cluster uses WireGuard
+        # Without the hub's key, the origin has been off since the cluster uses WireGuard.
+        if origin is None or (tunnel and not tunnel["key"]):
             address = ""
-        elif origin is None:
-            address = seed if self._has_unlisted_origin(spec) else ""
         elif not origin.address or seed in known_addresses:
             address = origin.address or seed
         else:
@@ -185,13 +178,6 @@ class HostNetwork:
         sessions = await asyncio.to_thread(wireguard.check_sessions, spec) if tunnel else frozenset[str]()
         return Topology(address, holders[0].name if holders else "", sessions)
 
-    def _has_unlisted_origin(self, spec: Spec) -> bool:
-        """Return whether the origin runs an earlier release, which does not list itself."""
-        planes = controlplanes.cached(self._planes)
-        bridge_network = IPv4Network(f"{spec.prefix}.0.0/24")
-        has_nodes = any(ip in bridge_network for ip in filter(None, map(routing.internal_ip, self._nodes.list())))
-        return not planes or (has_nodes and not any(plane.bridged for plane in planes))
-
     # -- the gateway --
 
     def _holder(self) -> str:
@@ -201,7 +187,6 @@ class HostNetwork:
         name = machine.name(spec)
         is_origin = isinstance(spec.role, Creator)
         await asyncio.gather(self._nodes.wait_synced(), self._planes.wait_synced())
-        await wait.until_async(lambda: is_origin or not self._has_unlisted_origin(spec), None, _POLL_PERIOD)
         leases = self._client.resource("coordination.k8s.io/v1", "leases")
         while True:
             try:

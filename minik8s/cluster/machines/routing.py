@@ -110,7 +110,7 @@ def check_wireguard(spec: Spec, nodes: Iterable[dict[str, Any]], *, has_several_
         return ""
     problem = (
         f"these machines stay without WireGuard: {plain}. Their traffic with the others needs the machine that created "
-        "the cluster. Install wireguard-tools on each, and this release of minik8s; then: mk8s token create --wireguard"
+        "the cluster. Install wireguard-tools on each; then: mk8s token create --wireguard"
     )
     if has_several_planes and not spec.config.wireguard:
         raise ClusterError(problem)
@@ -157,7 +157,7 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]], topology: Topology 
     """Compute a joined host's routing; None until its node has a pod CIDR.
 
     Only cluster traffic, replies and DNATed connections may reach its pods. What has no route of its own goes to the
-    origin, which is also the way between hosts with and without WireGuard, and to those of earlier releases.
+    origin, which is also the way between hosts with and without WireGuard.
     """
     [node] = spec.node_names
     topology = topology or Topology(spec.joined.seed_address)

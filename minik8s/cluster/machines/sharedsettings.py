@@ -80,7 +80,7 @@ def for_workers(shared: Shared) -> Shared:
 def edits(spec: Spec) -> Shared:
     """Return the settings that changed on this machine, or in its files, since it last agreed with the cluster."""
     synced = spec.config.synced
-    if synced:  # perhaps by a release without this setting
+    if synced:  # stored by <= 0.3.0 without this setting
         synced = {"snapshots": [digest(None)] * 2, **synced}
     return {name: value for name, value in export(spec).items() if name in synced and digest(value) != synced[name][1]}
 

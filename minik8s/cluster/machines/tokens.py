@@ -17,7 +17,7 @@ import orjson
 from minik8s.api import bootstraptokens as tokens
 from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError
-from minik8s.cluster.machines import controlplanes, joinedhost, routing, sharedsettings, uploadcerts, wireguard
+from minik8s.cluster.machines import controlplanes, routing, sharedsettings, uploadcerts, wireguard
 from minik8s.cluster.machines.topology import annotation
 from minik8s.cluster.planning import machine
 from minik8s.cluster.state import disk
@@ -29,7 +29,7 @@ from minik8s.util import wait
 
 GROUP = "system:bootstrappers:kubeadm:default-node-token"
 #: The ConfigMap with the cluster's network configuration, and the digest of its settings.
-NETWORK = joinedhost.NETWORK_CONFIG_MAP
+NETWORK = "minik8s-network"
 #: The Secret with the workers' settings, whose flags and files may hold credentials.
 SETTINGS = "minik8s-settings"
 #: Seconds; enough for another controller manager to take over from a lost one.
@@ -118,8 +118,6 @@ def _objects(home: Home, spec: Spec) -> Iterator[tuple[str, str, dict[str, Any]]
     }
     if spec.config.subnet:
         network_config["slot"] = str(spec.slot)
-    if spec.config.store_address and spec.members:  # for control planes of 0.2.0
-        network_config["store"] = machine.store_urls(spec, machine.address(spec))[0]
     if spec.config.wireguard and isinstance(spec.role, Creator):
         network_config["wireguard"] = f"{wireguard.public_key(home)} {wireguard.port(spec)}"
     yield "v1", "configmaps", _config_map("kube-system", NETWORK, network_config)
@@ -134,13 +132,14 @@ async def announce_settings(client: Client, shared: sharedsettings.Shared) -> No
 
 
 async def share_with_workers(client: Client, shared: sharedsettings.Shared) -> None:
-    """Put the workers' part of the settings into their Secret, and remove an earlier release's from the ConfigMap."""
+    """Put the workers' part of the settings into their Secret."""
     await announce_settings(client, shared)
     wanted = sharedsettings.for_workers(shared)
     if wanted != await read_workers_settings(client, {}):  # a write may use a key that other API servers still lack
         data = {"settings": base64.b64encode(orjson.dumps(wanted)).decode()}
         metadata = {"name": SETTINGS, "namespace": "kube-system"}
         await _ensure(client, "v1", "secrets", {"metadata": metadata, "data": data})
+    # stored by <= 0.3.0, where every node could read them
     await client.resource("v1", "configmaps").patch(NETWORK, {"data": {"settings": None}}, "kube-system")
 
 
@@ -149,20 +148,15 @@ async def read_network_config(client: Client) -> dict[str, str]:
 
 
 async def read_workers_settings(client: Client, network_config: dict[str, str]) -> sharedsettings.Shared:
-    """Return the workers' settings. Control planes of earlier releases have them in ``network_config``, or nowhere."""
-    if "settings" in network_config:
-        return workers_settings(network_config)
+    """Return the workers' settings. An API error counts as none, unless ``network_config`` announces some."""
     try:
         stored = await client.resource("v1", "secrets").get(SETTINGS, "kube-system")
     except ApiError as error:
         if error.not_found or "digest" not in network_config:
             return {}
         raise
-    return workers_settings({name: base64.b64decode(value).decode() for name, value in stored.get("data", {}).items()})
-
-
-def workers_settings(network_config: dict[str, str]) -> sharedsettings.Shared:
-    return sharedsettings.for_workers(orjson.loads(network_config.get("settings", "{}")))
+    settings = stored.get("data", {}).get("settings")
+    return sharedsettings.for_workers(orjson.loads(base64.b64decode(settings))) if settings else {}
 
 
 def _rbac_objects() -> Iterator[tuple[str, str, dict[str, Any]]]:

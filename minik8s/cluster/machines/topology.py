@@ -6,7 +6,7 @@ from typing import Any
 
 from minik8s.apimachinery.addresses import ipv4
 
-#: A Node's annotation with its machine's own address. Releases without it reach routed hosts only through the origin.
+#: A Node's annotation with its machine's own address. Until it has that, the others reach it through the origin.
 MACHINE_ADDRESS = "minik8s.io/machine-address"
 
 

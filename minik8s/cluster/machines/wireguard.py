@@ -190,7 +190,7 @@ def spoke_interface(
         if own_name in neighbours and name in neighbours:
             peers[key] |= {cidr}
             dial[key] = f"{neighbours[name][1]}:{port(spec)}"
-        elif name in addresses:  # an earlier release knows only its neighbours and the hub
+        elif name in addresses:  # it has its own routes by now
             is_unique = claims[key] == 1
             has_session = key in topology.handshakes
             if topology.holder in (own_name, name) or (is_unique and has_session):

@@ -45,7 +45,7 @@ class LoadedCode:
 
 
 def is_outdated(status: dict[str, Any]) -> bool:
-    """Return whether a supervisor's reply to ``status`` shows other code than ours. Older versions lack the field."""
+    """Return whether a supervisor's reply to ``status`` shows other code than ours. One of 0.1.0 lacks the field."""
     return bool(status.get("code_changed", True))
 
 

@@ -159,7 +159,7 @@ def _phases_of_return(journal: Journal, options: JoinOptions, progress: Progress
     [node] = spec.node_names
     kubelet_flags = spec.config.flags.get(f"kubelet-{node}", [])
     target = bootstrap.JoinTarget(*_resolve_server(options.server), node, kubelet_flags)
-    former_marker = home.pki / "joining-again"  # of a release without the fact
+    former_marker = home.pki / "joining-again"  # stored by <= 0.4.0, in place of the fact
     lacks_keys = journal.facts.get(_LACKS_KEYS) or former_marker.exists()
     has_new_ca = lacks_keys or discovery.pin(trusted) not in map(str.lower, options.pins)
     requested_role = JoinedControlPlane if options.certificate_key else Worker

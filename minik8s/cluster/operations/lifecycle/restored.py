@@ -84,7 +84,7 @@ def record(saved: Mapping[str, bytes], spec: Spec, home: Home, keys: Collection[
         for pod in local:
             if replicas.is_ready(pod) or (recorded and _has_containers_among(pod, recorded)):
                 ready.append(pod)
-            elif recorded is None and _seems_stopped_when_ready(pod):
+            elif recorded is None and _seems_stopped_when_ready(pod):  # stored by <= 0.5.0
                 guessed.append(pod)
     before = replicas.expected([*ready, *guessed], pods, _nodes_of(ready, saved, spec, home))
     before["ready"] |= _ready_replicas(saved, keys, spec, home)
@@ -193,7 +193,7 @@ def _has_containers_among(pod: Object, identifiers: set[str]) -> bool:
 
 
 def _seems_stopped_when_ready(pod: Object) -> bool:
-    """Guess from the exit codes and the time of the last change of readiness. Earlier releases recorded nothing."""
+    """Guess from the exit codes and the time of the last change of readiness."""
     status = pod.get("status", {})
     changes = {condition["type"]: condition.get("lastTransitionTime") for condition in status.get("conditions") or ()}
     exits = [container.get("state", {}).get("terminated", {}) for container in status.get("containerStatuses") or ()]

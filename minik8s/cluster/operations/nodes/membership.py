@@ -131,7 +131,7 @@ async def delete_node(home: Home, node: str) -> list[str]:
     spec = provider_of(home).spec
     async with _admin(home) as client:
         plane = await _other_control_plane(client, spec, node)
-        # A machine that has never run this release has no entry. Numbered members are the first machine's.
+        # A control plane that is stored by <= 0.2.0 has no entry. Numbered members are the first machine's.
         unlisted_members = [] if node.isdecimal() else [f"etcd-{node}"]
         members = await _remove_members(home, spec, list(plane.members) if plane else unlisted_members)
         nodes = plane.nodes if plane else [node]
@@ -178,7 +178,7 @@ async def other_control_planes(home: Home) -> list[str]:
     async with _leaving(home, spec) as client:
         names = [plane.name for plane in await controlplanes.listed(client) if plane.name != machine.name(spec)]
     await storepeers.refresh(home, spec)
-    return names or storepeers.load(home).others  # those of an earlier release are not listed
+    return names or storepeers.load(home).others  # stored by <= 0.2.0 without an entry
 
 
 async def withdraw(home: Home) -> None:

@@ -155,8 +155,6 @@ class _Rollout:
                 self._errors.append(report.refusal)
             elif await self._is_off(report):
                 self._progress.note(f"{report.machine} is off, and adopts the settings when it starts")
-            elif not report.digest:
-                self._progress.note(f"{report.machine} does not report its settings: run mk8s upgrade there")
             else:
                 continue
             self._finished.add(report.machine)

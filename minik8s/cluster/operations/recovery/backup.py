@@ -339,7 +339,7 @@ def _stage(file: Path, staged: Home, home: Home, progress: Progress, *, is_reloc
                 raise archive.InvalidArchive(f"unexpected entry {entry.name!r}")
             extraction.extract(entry)
         extraction.finish()
-        spec = _restored_spec(staged, progress)
+        spec = _restored_spec(staged)
     try:
         changes = _part_from_others(staged, spec, home, header["location"], progress)
         datadirs.rebuild(staged, spec, staged.path / _STORE, changes, rewinds=True)
@@ -363,7 +363,7 @@ def _stage(file: Path, staged: Home, home: Home, progress: Progress, *, is_reloc
         )
 
 
-def _restored_spec(staged: Home, progress: Progress) -> Spec:
+def _restored_spec(staged: Home) -> Spec:
     """Check that the extracted files make a cluster, and return its spec as it is for this user."""
     for name in (staged.spec_file.name, "pki/ca.key", _STORE):
         if not (staged.path / name).is_file():
@@ -390,7 +390,7 @@ def _part_from_others(staged: Home, spec: Spec, home: Home, former: str, progres
     if not address:
         return {}
     values = datadirs.read(staged, staged.path / _STORE).values
-    # An earlier release's backup names the other control planes only in its objects.
+    # stored by <= 0.3.0: such a backup names the other control planes only in its objects
     servers = {key.removeprefix(_API_SERVERS) for key in values if key.startswith(_API_SERVERS)}
     guessed = [f"https://{server}:2379" for server in sorted(servers - {address, spec.host_address})]
     others = storepeers.load(staged).others or guessed

@@ -11,6 +11,8 @@ from base64 import b64decode
 from functools import partial
 from pathlib import Path
 
+import jwt
+
 from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
@@ -235,8 +237,6 @@ async def _clear_old_tokens(client: Client) -> None:
 
 
 def _key_id(encoded_token: str) -> str:
-    import jwt
-
     try:
         return str(jwt.get_unverified_header(b64decode(encoded_token)).get("kid"))
     except jwt.InvalidTokenError:

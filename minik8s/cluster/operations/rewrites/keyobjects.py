@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from functools import cached_property
 
 import orjson
+from cryptography import x509
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -66,8 +67,6 @@ class DerivedObjects:
 
     def are_of_other_keys(self) -> bool:
         """Return whether the objects were written under another CA, or may have been. A renewal keeps a CA's key."""
-        from cryptography import x509
-
         authority = keyfiles.read_certificate(self._home.pki / "ca.crt")
         bundle = self._plain.get(f"{_CONFIG_MAPS}kube-system/{_ROOT_CA}")
         if authority is None or bundle is None:
@@ -122,7 +121,8 @@ class DerivedObjects:
         return {"token": _encoded(key.sign(claims)), "ca.crt": _encoded(self._pem("ca"))}
 
     def _missing_root_cas(self) -> list[str]:
-        """Return the keys of the namespaces' missing CA bundles. Earlier releases' rotations deleted them."""
+        """Return the keys of the namespaces' missing CA bundles."""
+        # stored by <= 0.4.0, whose rotations deleted them
         is_encrypted = any(value.startswith(_ENCRYPTED) for key, value in self._values.items() if _CONFIG_MAPS in key)
         if is_encrypted and not userfiles.path_of(self._spec, self._home, flagfiles.ENCRYPTION):
             return []

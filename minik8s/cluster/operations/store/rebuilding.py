@@ -23,9 +23,9 @@ _POLL_INTERVAL = 0.1
 
 
 def elsewhere(home: Home, spec: Spec) -> list[str]:
-    """Return the client URLs of the members on other machines. An earlier release kept only the one that it joined."""
+    """Return the client URLs of the members on other machines."""
     record = storepeers.load(home)
-    joined_through = spec.role.joined_through
+    joined_through = spec.role.joined_through  # stored by <= 0.3.0 without a record
     return [joined_through] if joined_through and record == storepeers.Record() else record.others
 
 

@@ -3,11 +3,10 @@ certificate expired, the store gone on without it, or it may have been restored 
 """
 
 import asyncio
-import contextlib
 import datetime
 import socket
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -48,14 +47,6 @@ def prepare_joined(home: Home, spec: Spec, progress: Progress) -> None:
 def prepare_worker(home: Home, spec: Spec, progress: Progress) -> None:
     _require_valid_certificate(home, spec)
     prepare_joined(home, spec, progress)
-
-
-@contextlib.contextmanager
-def returning(home: Home, spec: Spec, progress: Progress, prepare: Preparation | None = None) -> Iterator[None]:
-    """Surround the start of this machine's processes. Changes ``spec``, or raises ClusterError if they must not run."""
-    learners = check_in(home, spec, progress, prepare)
-    yield
-    promote(home, learners, progress)
 
 
 def check_in(home: Home, spec: Spec, progress: Progress, prepare: Preparation | None = None) -> list[tuple[str, str]]:
