@@ -11,7 +11,7 @@ from minik8s.apiserver import forwarding
 from minik8s.apiserver.options import Options
 from minik8s.net.httprequest import Headers
 from minik8s.net.httpstream import HttpError, Location, StreamedResponse
-from minik8s.net.tls import servercerts
+from minik8s.net.tls import servercerts, unverified
 from minik8s.net.tls.tlsfiles import TlsFiles
 from minik8s.net.x509.verify import Pool
 
@@ -41,7 +41,7 @@ class Kubelets:
         options = self._options
         authority = options.kubelet_certificate_authority
         # As upstream without --kubelet-certificate-authority: encrypt, but do not verify the server.
-        context = servercerts.verifying(Pool.from_file(authority)) if authority else servercerts.unverified()
+        context = servercerts.verifying(Pool.from_file(authority)) if authority else unverified.context()
         if options.kubelet_client_certificate:
             context.load_cert_chain(options.kubelet_client_certificate, options.kubelet_client_key or None)
         return context

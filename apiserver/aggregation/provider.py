@@ -26,7 +26,7 @@ from minik8s.apiserver.webhooks.client import CallFailed, read, trust
 from minik8s.apiserver.webhooks.services import find, resolve
 from minik8s.net import httpstream
 from minik8s.net.httpstream import HttpError, Location
-from minik8s.net.tls import servercerts
+from minik8s.net.tls import unverified
 from minik8s.util import wait
 from minik8s.util.backoff import Backoff
 
@@ -105,7 +105,7 @@ class Provider:
     def _tls_context(self) -> ssl.SSLContext:
         options = self._context.options
         skips_verification = self._spec.get("insecureSkipTLSVerify")
-        tls = servercerts.unverified() if skips_verification else trust(self._spec.get("caBundle") or "")
+        tls = unverified.context() if skips_verification else trust(self._spec.get("caBundle") or "")
         if options.proxy_client_cert_file:
             try:
                 tls.load_cert_chain(options.proxy_client_cert_file, options.proxy_client_key_file or None)

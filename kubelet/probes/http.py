@@ -5,10 +5,12 @@ import contextlib
 import re
 import ssl
 from dataclasses import dataclass
+from functools import cache
 from urllib.parse import quote, unquote_to_bytes, urljoin, urlsplit
 
 from minik8s.net import httpstream
 from minik8s.net.httpstream import HttpError, Location, StreamedResponse
+from minik8s.net.tls import unverified
 
 MAX_BODY = 10 * 1024  # upstream's limit
 #: Separates the values of a header that is sent several times. No valid value contains it.
@@ -33,17 +35,10 @@ class Response:
     """Why the body could not be read to its end or to the limit."""
 
 
-_insecure: ssl.SSLContext | None = None
-
-
+@cache
 def _tls() -> ssl.SSLContext:
     """Return a TLS context that skips certificate verification, as upstream's probes do."""
-    global _insecure
-    if _insecure is None:
-        _insecure = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        _insecure.check_hostname = False
-        _insecure.verify_mode = ssl.CERT_NONE
-    return _insecure
+    return unverified.context()
 
 
 async def get(url: str, headers: dict[str, str], timeout: float | None) -> Response:

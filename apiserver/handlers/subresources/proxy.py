@@ -8,7 +8,6 @@ import asyncio
 import ipaddress
 import posixpath
 import socket
-import ssl
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from urllib.parse import quote, unquote
@@ -30,6 +29,7 @@ from minik8s.apiserver.response import Response, Stream
 from minik8s.componentbase.serving.connection import allow_status
 from minik8s.net import httpstream
 from minik8s.net.httpstream import HttpError, Location, StreamedResponse
+from minik8s.net.tls import unverified
 from minik8s.util.world import current_world
 
 _MAX_PORT = 65535
@@ -139,11 +139,7 @@ def _location(scheme: str, host: str, port: str) -> Location:
         # Upstream reports this when it dials.
         text = f"error trying to reach service: dial tcp: lookup tcp/{port}: unknown port"
         raise errors.service_unavailable(text)
-    tls = None
-    if scheme == "https":
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # as upstream: encrypt, but do not verify the server
-        tls.check_hostname = False
-        tls.verify_mode = ssl.CERT_NONE
+    tls = unverified.context() if scheme == "https" else None  # as upstream: encrypt, but do not verify the server
     return Location(host, int(port) if port else _DEFAULT_PORTS[scheme], tls)
 
 

@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from minik8s.api import bootstraptokens as tokens
 from minik8s.cluster import ClusterError
-from minik8s.net.tls import servercerts
+from minik8s.net.tls import unverified
 from minik8s.net.x509 import paths
 from minik8s.util.errors import error_text
 
@@ -69,7 +69,7 @@ def _pinned_context(server: str, pinned: set[str]) -> ssl.SSLContext | None:
     try:
         with (
             socket.create_connection((url.hostname, url.port or 443), _TIMEOUT) as plain,
-            servercerts.unverified().wrap_socket(plain, server_hostname=url.hostname) as connection,
+            unverified.context().wrap_socket(plain, server_hostname=url.hostname) as connection,
         ):
             sent = paths.chain_of(connection, verified=False)
         trusted = [der for der in sent if pin(x509.load_der_x509_certificate(der)) in pinned]

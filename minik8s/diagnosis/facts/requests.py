@@ -3,7 +3,6 @@
 import asyncio
 import re
 import socket
-import ssl
 from collections.abc import Iterator
 from functools import cached_property
 from typing import NamedTuple
@@ -25,6 +24,7 @@ from minik8s.diagnosis.reader import Reader
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.net import httpstream, socketerror
+from minik8s.net.tls import unverified
 from minik8s.util import wait
 
 _TIMEOUT = 10.0
@@ -86,9 +86,7 @@ async def _get(url: Url, address: str) -> int:
     """Send a GET without credentials to an address, and return the status code. Raises HttpError."""
     context = None
     if url.scheme == "https":  # the certificate has been checked in its Secret, and may well be self-signed
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
+        context = unverified.context()
     headers = [("Host", url.host), ("User-Agent", "mk8s"), ("Connection", "close")]
     response = await httpstream.send(
         httpstream.Location(address, url.port, context, url.host), "GET", url.path, headers

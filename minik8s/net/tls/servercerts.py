@@ -56,11 +56,3 @@ def verifying(roots: Pool) -> ssl.SSLContext:
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
     return context
-
-
-def unverified() -> ssl.SSLContext:
-    """Return a context that encrypts, but accepts any server."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    return context
