@@ -27,10 +27,11 @@ from urllib.parse import urlsplit
 from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse, period
 from minik8s.componentbase.options import Logging
-from minik8s.net import httpstream, keepalive
-from minik8s.net.httpstream import Connection, HttpError, Location
+from minik8s.net import healthcheck, keepalive
+from minik8s.net.httpstream import Connection, Location
 from minik8s.net.listeners import listen, take_over
 from minik8s.net.relay import join
+from minik8s.net.tls import unverified
 from minik8s.util import wait
 from minik8s.util.host import system
 from minik8s.util.retrylog import RetryLog
@@ -104,12 +105,10 @@ class _Handshake:
 class _LoadBalancer:
     def __init__(self, options: Options) -> None:
         # Health checks carry no secret, and each client verifies the server for itself.
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.check_hostname = False
+        tls = unverified.context()
         if options.ca_file:  # another cluster may have taken over a server's address
+            tls.verify_mode = ssl.CERT_REQUIRED
             tls.load_verify_locations(options.ca_file)
-        else:
-            tls.verify_mode = ssl.CERT_NONE
         self._tls = tls
         self._options = options
         self._backends: dict[tuple[str, int], _Backend] = {}
@@ -160,29 +159,11 @@ class _LoadBalancer:
 
     async def _monitor(self, backend: _Backend) -> None:
         """Check a backend's health until cancelled."""
-        while True:
-            with contextlib.suppress(HttpError, OSError):
-                await self._poll_readyz(backend)
-            self._set_ready(backend, False)
-            await asyncio.sleep(self._options.check_interval)
-
-    async def _poll_readyz(self, backend: _Backend) -> None:
-        """Request ``/readyz`` repeatedly on one connection, until that fails. Raises HttpError or TimeoutError."""
-        headers = [("Host", backend.location.authority), ("User-Agent", "mk8s-load-balancer")]
-        connection = None
-        try:
+        with contextlib.closing(healthcheck.Endpoint(backend.location, "/readyz", "mk8s-load-balancer")) as endpoint:
             while True:
-                async with asyncio.timeout(self._options.check_timeout):
-                    connection = connection or await httpstream.connect(backend.location)
-                    response = await httpstream.exchange(connection, "GET", "/readyz", headers, b"")
-                    response.keep = True
-                    async for _ in response.body():
-                        pass
-                self._set_ready(backend, response.status < 500)  # 401 if anonymous requests are disabled
+                health = await endpoint.check(self._options.check_timeout)
+                self._set_ready(backend, 0 < health.status < 500)  # 401 if anonymous requests are disabled
                 await self._pause(backend)
-        finally:
-            if connection:
-                connection[1].transport.abort()
 
     async def _pause(self, backend: _Backend) -> None:
         """Wait until a backend's next check. Each check costs the store a round of messages between its members."""

@@ -1,14 +1,11 @@
 """Health and memory probes for the cluster's processes."""
 
-import asyncio
 import ssl
 from pathlib import Path
-from urllib.parse import urlsplit
 
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.state.home import Home
-from minik8s.kubeclient.transport.http import HttpClient
-from minik8s.kubeclient.transport.wire import ConnectError, ReadTimeout, TransportError
+from minik8s.net import healthcheck
 from minik8s.util.host import system
 
 _TIMEOUT = 3.0
@@ -26,24 +23,7 @@ class HealthClient:
 
     async def ask(self, process: Process, timeout: float = _TIMEOUT) -> str:
         """Probe a process's readiness endpoint. Return ``ok`` or a short description of the failure."""
-        parts = urlsplit(process.readyz)
-        client = HttpClient(f"{parts.scheme}://{parts.netloc}", lambda: self._context)
-        try:
-            async with asyncio.timeout(2 * timeout):  # the transport's own connect timeout is longer
-                response = await client.request("GET", parts.path, timeout=timeout)
-        except (ReadTimeout, TimeoutError):
-            return "no answer"
-        except ConnectError as error:
-            return "no answer" if isinstance(error.__cause__, TimeoutError) else "refused"
-        except TransportError as error:
-            return str(error)
-        finally:
-            await client.close()
-        if response.is_success:
-            return "ok"
-        text = response.content.decode(errors="replace")
-        failed = [line.removeprefix("[-]") for line in text.splitlines() if line.startswith("[-]")]
-        return failed[0] if failed else f"HTTP {response.status_code}"
+        return (await healthcheck.check(process.readyz, self._context, timeout)).summary
 
 
 def peak_memory(pid: int) -> int:

@@ -2,7 +2,6 @@
 
 import asyncio
 import socket
-import ssl
 from unittest.mock import Mock
 
 import pytest
@@ -44,7 +43,7 @@ def test_a_closed_port_is_told_from_a_silent_one(scheme, monkeypatch):
 async def test_a_component_starts_once_the_api_is_ready(monkeypatch):
     statuses = [500, 200, 200]
     monkeypatch.setattr(afterapi, "os", Mock())
-    monkeypatch.setattr(ssl.SSLContext, "wrap_socket", lambda _, sock, server_hostname: sock.dup())
+    monkeypatch.setattr(afterapi.unverified, "context", lambda: None)
     async with await answering(statuses) as server:
         monkeypatch.setattr(afterapi, "_PORT", server.sockets[0].getsockname()[1])
         await asyncio.to_thread(afterapi.main, ["false", "--v=2"])

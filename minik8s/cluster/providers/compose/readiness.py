@@ -7,7 +7,6 @@ missing, or an empty string.
 import argparse
 import asyncio
 import re
-import ssl
 import time
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -15,7 +14,8 @@ from functools import partial
 from minik8s.apimachinery import meta
 from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
-from minik8s.kubeclient.transport.http import HttpClient
+from minik8s.net import healthcheck
+from minik8s.net.tls import unverified
 from minik8s.util import wait
 from minik8s.util.errors import error_text
 
@@ -68,21 +68,7 @@ async def check_node(client: Client, name: str) -> str:
     is_tainted = any(taint["key"] in _UNREADY_TAINTS for taint in node["spec"].get("taints") or ())
     if is_tainted or not meta.condition_is_true(node, "Ready") or not node["spec"].get("podCIDR"):
         return f"it is not Ready; see `docker compose logs {name}`"
-    return await check_readyz(f"http://{name}:10256") or await check_readyz(f"https://{name}:10250")
-
-
-async def check_readyz(server: str) -> str:
-    client = HttpClient(server, _unverified_context)
-    try:
-        response = await client.request("GET", "/readyz", timeout=_TIMEOUT)
-    finally:
-        await client.close()
-    return "" if response.is_success else f"{server}/readyz answers {response.status_code}"
-
-
-def _unverified_context() -> ssl.SSLContext:
-    """Return a context like that of a kubelet's HTTPS probes, which send no secret and verify nothing."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    return context
+    for url in (f"http://{name}:10256/readyz", f"https://{name}:10250/readyz"):
+        if (summary := (await healthcheck.check(url, unverified.context(), _TIMEOUT)).summary) != healthcheck.OK:
+            return f"{url}: {summary}"
+    return ""
