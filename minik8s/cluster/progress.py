@@ -73,23 +73,19 @@ class Progress:
         """Show a spinner with the text ``what`` while the block runs, if the output is a terminal."""
         import asyncio  # imported lazily: commands that never wait start faster
 
+        loop = asyncio.get_running_loop()
+
+        def draw(frame: int) -> None:
+            nonlocal timer
+            width = shutil.get_terminal_size().columns - 3  # a line that wraps cannot be overwritten
+            self._print(f"\r\033[K{_FRAMES[frame % len(_FRAMES)]} {self._status[:width]}", end="")
+            timer = loop.call_later(0.1, draw, frame + 1)
+
         self._status = what
-        task = asyncio.create_task(self._spin()) if self._terminal else None
+        timer = loop.call_soon(draw, 0) if self._terminal else None
         try:
             yield
         finally:
-            if task:
-                task.cancel()
-                with contextlib.suppress(asyncio.CancelledError):
-                    await task
+            if timer:
+                timer.cancel()
                 self._clear()
-
-    async def _spin(self) -> None:
-        import asyncio
-
-        frame = 0
-        while True:
-            width = shutil.get_terminal_size().columns - 3  # a line that wraps cannot be overwritten
-            self._print(f"\r\033[K{_FRAMES[frame % len(_FRAMES)]} {self._status[:width]}", end="")
-            frame += 1
-            await asyncio.sleep(0.1)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.machines.agent import renew_certificates
+from minik8s.cluster.machines import joinedcerts
 from tests.cluster.machines.lan import Lan
 from tests.e2e.machines import NODE, OnLan, api_and_store, assert_opens_only, join_command, kill, pod_on
 from tests.e2e.running import eventually, node_port_service
@@ -138,9 +138,9 @@ def test_joined_host_renews_certificates_resumes_after_a_crash_and_can_be_remove
     second.mk8s(*join_command(first), "--name", second.name, "--node-name", "far")
     before, now = certificates(second), datetime.datetime.now(datetime.UTC)
     with inside(lan.namespace("second")):
-        assert not asyncio.run(renew_certificates(second.home, now + datetime.timedelta(days=200)))
+        assert not asyncio.run(joinedcerts.renew(second.spec, second.home, now + datetime.timedelta(days=200)))
         assert certificates(second) == before
-        assert asyncio.run(renew_certificates(second.home, now + datetime.timedelta(days=300)))
+        assert asyncio.run(joinedcerts.renew(second.spec, second.home, now + datetime.timedelta(days=300)))
     after = certificates(second)
     assert len(after) == 3
     assert all(after[name] != before[name] for name in before)

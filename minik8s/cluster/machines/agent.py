@@ -8,43 +8,37 @@ needs no leader: all reach the same decision, and a second write changes nothing
 """
 
 import asyncio
-import datetime
 import json
 import logging
 from dataclasses import dataclass
+from functools import partial
 from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
 from minik8s.api import podnetworks
 from minik8s.apimachinery.addresses import ipv4_network
-from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.machines import controlplanes, following, joinedhost, routing, storepeers
+from minik8s.cluster.machines import controlplanes, following, routing, storepeers
 from minik8s.cluster.machines.hostnetwork import HostNetwork
 from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.plan import api_sans
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.componentbase import clocksteps, liveness
+from minik8s.componentbase import liveness
 from minik8s.componentbase.flags import flag
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import Logging, Serving
 from minik8s.componentbase.process import first_failure
-from minik8s.kubeclient import ApiError, Client, Config, Controller, Informer, InformerFactory, TransportError
+from minik8s.kubeclient import Client, Config, Controller, Informer, InformerFactory
 from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.util import wait
-from minik8s.util.backoff import Backoff
-from minik8s.util.errors import error_text
+from minik8s.util import retry
 
 log = logging.getLogger("keeper")
 
 #: The annotation that a leaving host sets on its own Node.
 LEAVES = "minik8s.io/leaves"
-_RENEW_PERIOD = 3600.0
-_RENEW_CHECKS_PER_LIFETIME = 12
-_RENEW_RETRY = Backoff(5.0, cap=_RENEW_PERIOD)
 _CONFIG_RETRY = 2.0
 _CSR = "certificates.k8s.io/v1"
 _APPROVED = {
@@ -77,8 +71,12 @@ async def run(options: Options) -> int:
 async def _serve(home: Home, spec: Spec, health: HealthServer) -> None:
     async with Client(Config.load(str(home.own_kubeconfig))) as client:
         await client.wait_ready()
-        renewal = [] if machine.is_control_plane(spec) else [_renew(home)]
-        await first_failure(_follow_nodes(home, spec, client, health), *renewal)
+        tasks = [_follow_nodes(home, spec, client, health)]
+        if not machine.is_control_plane(spec):
+            from minik8s.cluster.machines import joinedcerts  # a control plane's supervisor renews in another process
+
+            tasks.append(joinedcerts.keep_renewed(home))
+        await first_failure(*tasks)
 
 
 async def _follow_nodes(home: Home, spec: Spec, client: Client, health: HealthServer) -> None:
@@ -95,15 +93,11 @@ async def _follow_nodes(home: Home, spec: Spec, client: Client, health: HealthSe
 
 async def _await_config(kubeconfig: Path) -> Config:
     """Load a kubeconfig. If it is damaged, wait for the renewal to write it again."""
-    while True:
-        try:
-            return Config.load(str(kubeconfig))
-        except ConfigError as error:
-            log.warning("cannot read the Nodes yet: %s", error)
-            await asyncio.sleep(_CONFIG_RETRY)
 
+    async def load() -> Config:
+        return Config.load(str(kubeconfig))
 
-# -- control planes --
+    return await retry.on_error(load, ConfigError, partial(log.warning, "cannot read the Nodes yet: %s"), _CONFIG_RETRY)
 
 
 class JoinController:
@@ -173,34 +167,3 @@ def local_names(spec: Spec) -> set[str]:
     for link in links:
         addresses |= {info["local"] for info in link.get("addr_info", ()) if "local" in info}
     return {*api_sans(spec), *spec.config.hosts, *addresses}
-
-
-# -- workers --
-
-
-async def _renew(home: Home) -> None:
-    """Check the certificates at intervals, after each step of the clock, and soon after a failure."""
-    steps = clocksteps.StepDetector()
-    delays = _RENEW_RETRY.delays()
-    while True:
-        pause = min(_RENEW_PERIOD, Spec.load(home).validity / _RENEW_CHECKS_PER_LIFETIME)
-        try:
-            await renew_certificates(home, datetime.datetime.now(datetime.UTC))
-            is_current = await joinedhost.adopt_renewed_authority(Spec.load(home), home)
-        except (ClusterError, ApiError, TransportError) as error:
-            log.error("certificates are not renewed: %s", error_text(error))
-            is_current = False
-        if is_current:
-            delays = _RENEW_RETRY.delays()
-        delay = pause if is_current else min(pause, next(delays))
-        await wait.until_async(steps.has_stepped, delay, clocksteps.PERIOD)
-
-
-async def renew_certificates(home: Home, now: datetime.datetime) -> bool:
-    """Renew this host's expiring certificates and return whether there were any. Components reload them on their next
-    connection.
-    """
-    names = await joinedhost.renew_certificates(Spec.load(home), home, now)
-    if names:
-        log.info("renewed %s", ", ".join(names))
-    return bool(names)

@@ -19,7 +19,7 @@ from minik8s.cluster.machines import (
     controlplanes,
     csr,
     iproute,
-    joinedhost,
+    joinedcerts,
     sharedsettings,
     store,
     uploadcerts,
@@ -103,7 +103,7 @@ async def _joining(home: Home, spec: Spec, token: str) -> AsyncIterator[Client]:
             yield client
     except (ApiError, TransportError) as error:
         raise ClusterError(f"{server} did not accept this machine: {error_text(error)}") from None
-    joinedhost.write_kubeconfigs(spec, home)
+    joinedcerts.write_kubeconfigs(spec, home)
     spec.save(home)
 
 
@@ -143,7 +143,7 @@ async def _bootstrap_control_plane(client: Client, home: Home, spec: Spec, key: 
     spec.ports |= {endpoint: ports.choose(preferred, ()) for endpoint, preferred in joined.control_ports(node).items()}
     spec.ports["apiserver-0"] = port
     spec.config.joined = JoinedControlPlane(**vars(spec.joined))  # its role decides its certificates
-    provisional = joinedhost.ensure_certificates(spec, home)
+    provisional = joinedcerts.ensure_certificates(spec, home)
     async with _client_as(client, home, "admin") as authenticated:
         planes = await controlplanes.listed(authenticated)
         for plane in planes:
@@ -162,7 +162,7 @@ async def _bootstrap_control_plane(client: Client, home: Home, spec: Spec, key: 
     for name, suffix in itertools.product(provisional, ("crt", "key")):  # they lack the cluster's names and validity
         if name not in keyfiles.AUTHORITIES:
             (home.pki / f"{name}.{suffix}").unlink()
-    joinedhost.ensure_certificates(spec, home)
+    joinedcerts.ensure_certificates(spec, home)
     if not spec.store.members:
         spec.joined.votes = True  # it has no member to promote
         return

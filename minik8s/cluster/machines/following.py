@@ -88,7 +88,9 @@ async def _follow_wireguard(home: Home, client: Client, nodes: Informer, spec: S
     await asyncio.to_thread(wireguard.require)
     switched = copy.deepcopy(spec)
     switched.joined.wireguard = wanted
-    await joinedhost.renew_certificates(switched, home, datetime.datetime.now(datetime.UTC))
+    from minik8s.cluster.machines import joinedcerts  # most control planes never need cryptography here
+
+    await joinedcerts.renew(switched, home, datetime.datetime.now(datetime.UTC))
 
     def restart() -> None:
         with home.locked(_give_way):

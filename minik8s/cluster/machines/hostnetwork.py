@@ -12,6 +12,7 @@ import logging
 import shutil
 import socket
 import time
+from functools import partial
 from urllib.parse import urlsplit
 
 from minik8s.api import podnetworks
@@ -29,7 +30,7 @@ from minik8s.componentbase.process import first_failure
 from minik8s.kubeclient import ApiError, Client, Informer, InformerFactory, TransportError
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubeclient.leaderelection import LeaderElector, LostLeadership
-from minik8s.util import wait
+from minik8s.util import retry, wait
 from minik8s.util.errors import error_text
 from minik8s.util.host import statefile
 from minik8s.util.linux import netns, rulewatch
@@ -185,18 +186,20 @@ class HostNetwork:
 
     async def _run_for_gateway(self, spec: Spec) -> None:
         name = machine.name(spec)
-        is_origin = isinstance(spec.role, Creator)
         await asyncio.gather(self._nodes.wait_synced(), self._planes.wait_synced())
         leases = self._client.resource("coordination.k8s.io/v1", "leases")
-        while True:
+
+        async def take_lease() -> None:
             try:
-                if is_origin:
-                    await leases.patch(_LEASE, {"spec": {"holderIdentity": name}}, controlplanes.NAMESPACE)
-            except (ApiError, TransportError) as error:
-                if not (isinstance(error, ApiError) and error.not_found):
-                    log.warning("cannot take the gateway: %s", error)
-                    await asyncio.sleep(_POLL_PERIOD)
-                    continue
+                await leases.patch(_LEASE, {"spec": {"holderIdentity": name}}, controlplanes.NAMESPACE)
+            except ApiError as error:
+                if not error.not_found:
+                    raise
+
+        while True:
+            if isinstance(spec.role, Creator):
+                report = partial(log.warning, "cannot take the gateway: %s")
+                await retry.on_error(take_lease, (ApiError, TransportError), report, _POLL_PERIOD)
             # A holder that is cut off harms nobody, so it goes on until it sees another.
             elector = LeaderElector(
                 self._client, _LEASE, identity=name, renew_deadline=_RENEW_DEADLINE, sole_candidate=True
@@ -212,14 +215,15 @@ class HostNetwork:
     async def _announce(self, name: str) -> None:
         """Keep this machine named as the gateway's holder, until cancelled."""
         patch = {"metadata": {"annotations": {_HOLDER: name}}}
-        while True:
-            try:
-                if self._planes.list() and self._holder() != name and await self._lease_holder() == name:
-                    config_maps = self._client.resource("v1", "configmaps")
-                    await config_maps.patch(controlplanes.NAME, patch, controlplanes.NAMESPACE)
-            except (ApiError, TransportError) as error:
-                log.warning("cannot announce that this machine holds the gateway: %s", error)
-            await asyncio.sleep(_ANNOUNCE_PERIOD)
+
+        async def announce() -> None:
+            if self._planes.list() and self._holder() != name and await self._lease_holder() == name:
+                await self._client.resource("v1", "configmaps").patch(
+                    controlplanes.NAME, patch, controlplanes.NAMESPACE
+                )
+
+        report = partial(log.warning, "cannot announce that this machine holds the gateway: %s")
+        await retry.forever(announce, (ApiError, TransportError), report, _ANNOUNCE_PERIOD)
 
 
 def _origin_address(origin: controlplanes.ControlPlane, seed: str) -> str:

@@ -4,7 +4,7 @@ from functools import partial
 
 from minik8s.cluster import ClusterError, migrations
 from minik8s.cluster.host.networking import network, ports
-from minik8s.cluster.machines import joinedhost, routing, wireguard
+from minik8s.cluster.machines import joinedcerts, joinedhost, routing, wireguard
 from minik8s.cluster.machines.supervisor import MODULE
 from minik8s.cluster.operations.lifecycle import relocation
 from minik8s.cluster.operations.store import rejoin
@@ -60,7 +60,7 @@ class Actions:
             spec.save(self._home)
 
     def _check_in(self) -> None:
-        joinedhost.repair_credentials(self._spec, self._home)
+        joinedcerts.repair_credentials(self._spec, self._home)
         self._learners[:] = rejoin.check_in(self._home, self._spec, self._progress, self._prepare)
 
     def _create_network(self) -> None:

@@ -346,7 +346,7 @@ def oldest_first(home: Home) -> list[str]:
     order = home.path / "snapshots" / _ORDER
     recorded = order.read_text(errors="replace").split() if order.exists() else []
     rank = {name: index for index, name in enumerate(recorded)}
-    # stored by <= 0.6.0: those that are not listed come first, by date
+    # stored by <= 0.3.0: those that are not listed come first, by date
     return sorted(names(home), key=lambda name: (rank.get(name, -1), order.with_name(f"{name}.json").stat().st_mtime))
 
 
