@@ -6,8 +6,8 @@ import os
 import sys
 
 from minik8s import USE_WSL
+from minik8s.cli.registry import find
 from minik8s.cli.root import run
-from minik8s.cli.table import find
 from minik8s.util.errors import error_text
 
 

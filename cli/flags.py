@@ -1,98 +1,163 @@
-"""Parses flags with the rules and error messages of kubectl's parser. Upstream: ``spf13/pflag``.
+"""Declares flags, and parses them with the rules and error messages of kubectl's parser. Upstream: ``spf13/pflag``.
 
-A flag is declared by one line of the command table, which is also its help: ``-o, --output='': output format``. The
-default gives the type: ``false`` is a boolean (``--flag`` alone sets it), ``0`` an integer, ``0s`` a duration
-(parsed to seconds), ``''`` a string, ``[]`` a repeatable string, and ``[,]`` a repeatable, comma-separated list.
+A command's options are a subclass of :class:`Options`. Each flag is an attribute, made by the function for its type::
 
-A local command's flag may have the default ``None``, and a placeholder for the help: ``--nodes=None <N>: how many``.
-``<N>`` and ``<PORT>`` are integers, ``<DURATION>`` is seconds, and ``<BOOLEAN>`` adds a ``--no-`` form. ``<a|b>`` lists
-the choices, in lower case. ``<X,...>`` is a list. ``<[X]>`` may be left out, which gives True.
+    class ScaleOptions(Options):
+        current_replicas: int = flags.integer("scale only if this is the current number of replicas", -1)
+        for_: str = flags.string("a trailing underscore is no part of the name", short="f")
+
+These are not dataclasses, because importing and defining those would slow down every short command.
 """
 
-import re
-from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Self, TypedDict, TypeVar, Unpack
 
 from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.strconv import parse_bool
 
-_LINE = re.compile(r"(?:-(\w), )?--([\w-]+)=(.*?)(?: <(\S+)>)?:(?: +|$)(.*)")
-#: The values that these flags take when given without one.
-_IMPLIED_VALUES = {"dry-run": "unchanged", "cascade": "background", "validate": "strict"}
+_T = TypeVar("_T")
 
 
 class FlagError(Exception):
     """The command line does not match the command's flags. The message is the same as kubectl's."""
 
 
-class Flag(NamedTuple):
-    """The declaration of one flag. ``default`` is unparsed, as in the command table; ``value`` is the placeholder."""
+class Details(TypedDict, total=False):
+    """The keywords that every declaration takes. :class:`Flag` explains them."""
 
     name: str
     short: str
-    default: str
-    help: str
-    value: str = ""
+    placeholder: str
+    implied: str
+    deprecated: str
+    is_secret: bool
+
+
+class Flag:
+    """The declaration of one flag. In an instance of its options, it reads as its default until it is set.
+
+    - ``read`` converts the flag's text, or raises ValueError with the reason. If the flag ``repeats``, it returns a
+      list, which is appended to the earlier ones.
+    - ``shown_default`` is the default as the help shows it. A local command's help shows ``placeholder`` instead.
+    - ``name`` is only needed if it differs from the attribute's.
+    - ``implied`` is the text that the flag stands for when it has no ``=``. Without it, the next word is the text.
+    - ``deprecated`` is advice for whoever uses the flag. ``--record`` leaves out the text of one that ``is_secret``.
+    """
+
+    def __init__(
+        self,
+        read: Callable[[str], Any],
+        help: str,
+        default: Any = None,
+        shown_default: str = "",
+        *,
+        repeats: bool = False,
+        is_negatable: bool = False,
+        name: str = "",
+        short: str = "",
+        placeholder: str = "",
+        implied: str = "",
+        deprecated: str = "",
+        is_secret: bool = False,
+    ) -> None:
+        self.read = read
+        self.help = help
+        self.default = default
+        self.shown_default = shown_default
+        self.repeats = repeats
+        self.is_negatable = is_negatable
+        self.name = name
+        self.short = short
+        self.placeholder = placeholder
+        self.implied = implied
+        self.deprecated = deprecated
+        self.is_secret = is_secret
+
+    def __set_name__(self, owner: type, attribute: str) -> None:
+        self.attribute = attribute
+        self.name = self.name or attribute.rstrip("_").replace("_", "-")
+
+    def __get__(self, options: Options | None, owner: type) -> Any:
+        if options is None:
+            return self
+        value = self.default.copy() if isinstance(self.default, list) else self.default
+        setattr(options, self.attribute, value)
+        return value
 
     @property
-    def attribute(self) -> str:
-        """The flag's attribute name in the options: ``dry_run`` for ``--dry-run``, ``for_`` for ``--for``."""
-        return self.name.replace("-", "_") + ("_" if self.name in ("as", "class", "command", "for", "from") else "")
+    def is_boolean(self) -> bool:
+        return self.read is _read_boolean
 
     @property
-    def alone(self) -> str:
-        """The value that the flag takes when given without one; empty if a value is required."""
-        return "true" if self.default in ("true", "false") else _IMPLIED_VALUES.get(self.name, "")
-
-    def start(self) -> Any:
-        """Return the flag's default as a Python value."""
-        if self.default in ("true", "false"):
-            return self.default == "true"
-        if self.default == "None":
-            return None
-        if self.default in ("[]", "[,]"):
-            return []
-        if self.default[:1] == "'":
-            return self.default[1:-1]
-        return int(self.default) if self.default.lstrip("-").isdigit() else _seconds(self.default)
-
-    def read(self, text: str, before: Any) -> Any:
-        """Parse ``text`` and return the flag's new value. A repeatable flag appends to its value ``before``."""
-        if isinstance(before, list):
-            return before + (_comma_separated(text) if self.default == "[,]" else [text])
-        if self.default in ("true", "false"):
-            if (boolean := parse_bool(text)) is None:
-                raise self._invalid(text, "strconv.ParseBool")
-            return boolean
-        if self.default.lstrip("-").isdigit():
-            try:
-                return int(text)
-            except ValueError:
-                raise self._invalid(text, "strconv.ParseInt") from None
-        if self.default[:1] == "'":
-            return text
-        try:
-            return _seconds(text)
-        except ValueError:
-            raise FlagError(
-                f'invalid argument "{text}" for "{self._names}" flag: time: invalid duration "{text}"'
-            ) from None
-
-    def assign(self, options: "Options", text: str) -> None:
-        """Parse ``text`` into the options, where the flag then counts as given."""
-        options.given.add(self.name)
-        setattr(options, self.attribute, self.read(text, getattr(options, self.attribute)))
-
-    def _invalid(self, text: str, function: str) -> FlagError:
-        reason = f'{function}: parsing "{text}": invalid syntax'
-        return FlagError(f'invalid argument "{text}" for "{self._names}" flag: {reason}')
-
-    @property
-    def _names(self) -> str:
+    def spellings(self) -> str:
+        """``-o, --output``."""
         return f"-{self.short}, --{self.name}" if self.short else f"--{self.name}"
 
+    def assign(self, options: Options, text: str) -> None:
+        """Parse ``text`` into the options, where the flag then counts as given. Raises FlagError."""
+        try:
+            value = self.read(text)
+        except ValueError as error:
+            raise FlagError(f'invalid argument "{text}" for "{self.spellings}" flag: {error}') from None
+        if self.repeats:
+            value = [*(getattr(options, self.attribute) or ()), *value]
+        options.given.add(self.name)
+        setattr(options, self.attribute, value)
 
-def _comma_separated(text: str) -> list[str]:
+
+class Argument:
+    """The declaration of a local command's positional argument. :func:`bind_arguments` sets it."""
+
+    def __init__(
+        self,
+        placeholder: str,
+        help: str = "",
+        *,
+        is_required: bool = True,
+        repeats: bool = False,
+        follows_dash: bool = False,
+    ) -> None:
+        self.placeholder = placeholder
+        self.help = help
+        self.is_required = is_required
+        self.repeats = repeats
+        self.follows_dash = follows_dash
+
+    def __set_name__(self, owner: type, attribute: str) -> None:
+        self.attribute = attribute
+
+
+# -- readers --
+
+
+def _read_boolean(text: str) -> bool:
+    if (value := parse_bool(text)) is None:
+        raise ValueError(f'strconv.ParseBool: parsing "{text}": invalid syntax')
+    return value
+
+
+def read_integer(text: str) -> int:
+    try:
+        return int(text)
+    except ValueError:
+        raise ValueError(f'strconv.ParseInt: parsing "{text}": invalid syntax') from None
+
+
+def _read_duration(text: str) -> float:
+    try:
+        return parse_seconds(text)
+    except ValueError:
+        raise ValueError(f'time: invalid duration "{text}"') from None
+
+
+def read_seconds(text: str) -> float:
+    """Read a duration, or a plain number of seconds."""
+    return float(text) if text.replace(".", "", 1).isdigit() else parse_seconds(text)
+
+
+def _read_comma_separated(text: str) -> list[str]:
     """Split a list value at commas. As in pflag, an item that contains a comma is written in double quotes."""
     if '"' not in text or "\n" in text or "\r" in text:
         return text.split(",")
@@ -107,114 +172,159 @@ def key_values(texts: list[str]) -> dict[str, str]:
     return {key: value for key, _, value in pairs}
 
 
-def _seconds(text: str) -> float:
-    return parse_seconds(text)
+# -- declarations --
+# Like dataclasses.field, each is annotated with the type of the option, so that mypy checks the attribute against it.
+
+
+def _typed(declaration: Flag | Argument) -> Any:
+    return declaration
+
+
+def boolean(help: str, default: bool = False, **details: Unpack[Details]) -> bool:
+    details["implied"] = "true"
+    return _typed(Flag(_read_boolean, help, default, str(default).lower(), **details))
+
+
+def negatable(help: str) -> bool | None:
+    """Declare a boolean that also has a ``--no-`` form, and is None without either."""
+    return _typed(Flag(_read_boolean, help, implied="true", is_negatable=True))
+
+
+def string(help: str, default: str = "", **details: Unpack[Details]) -> str:
+    return _typed(Flag(str, help, default, f"'{default}'", **details))
+
+
+def integer(help: str, default: int = 0, **details: Unpack[Details]) -> int:
+    return _typed(Flag(read_integer, help, default, str(default), **details))
+
+
+def duration(help: str, default: str = "0s", **details: Unpack[Details]) -> float:
+    """Declare a Go duration. The option is in seconds."""
+    return _typed(Flag(_read_duration, help, _read_duration(default), default, **details))
+
+
+def string_array(help: str, **details: Unpack[Details]) -> list[str]:
+    """Declare a string that may be repeated."""
+    return _typed(Flag(lambda text: [text], help, [], "[]", repeats=True, **details))
+
+
+def string_slice(help: str, **details: Unpack[Details]) -> list[str]:
+    """Declare a comma-separated list that may be repeated."""
+    return _typed(Flag(_read_comma_separated, help, [], "[]", repeats=True, **details))
+
+
+def custom(read: Callable[[str], _T], help: str, default: str, **details: Unpack[Details]) -> _T:
+    """Declare a flag with a reader of its own, which also reads the default."""
+    return _typed(Flag(read, help, read(default), f"'{default}'", **details))
+
+
+def optional(read: Callable[[str], _T], help: str, **details: Unpack[Details]) -> _T | None:
+    """Declare a flag that is None unless it is given."""
+    return _typed(Flag(read, help, **details))
+
+
+def optional_list(read: Callable[[str], list[_T]], help: str, **details: Unpack[Details]) -> list[_T] | None:
+    """Declare a list that may be repeated, and is None unless it is given."""
+    return _typed(Flag(read, help, repeats=True, **details))
+
+
+def choice(choices: tuple[str, ...], help: str, **details: Unpack[Details]) -> str | None:
+    """Declare a flag that has one of these values, and is None unless it is given."""
+
+    def read(text: str) -> str:
+        if text not in choices:
+            raise ValueError(f"choose from {', '.join(choices)}")
+        return text
+
+    details["placeholder"] = "|".join(choices)
+    return optional(read, help, **details)
+
+
+def argument(placeholder: str, help: str = "") -> str:
+    return _typed(Argument(placeholder, help))
+
+
+def optional_argument(placeholder: str, help: str) -> str | None:
+    return _typed(Argument(placeholder, help, is_required=False))
+
+
+def arguments(placeholder: str, help: str) -> list[str]:
+    """Declare the remaining arguments, of which there must be one at least."""
+    return _typed(Argument(placeholder, help, repeats=True))
+
+
+def command_after_dash(*, is_required: bool) -> list[str]:
+    """Declare the words after ``--`` as another program's command line."""
+    return _typed(Argument("COMMAND", is_required=is_required, follows_dash=True))
 
 
 class Options:
-    """A parsed command line, with one attribute per flag. :mod:`cli.options` declares the attributes of each command.
+    """A parsed command line. A subclass declares its flags, and inherits groups of them.
 
-    ``command`` is the command's name and ``words`` its positional arguments. ``before_dash`` counts the words before
-    ``--`` (None if absent). ``given`` holds the names of the flags that were set, and ``typed`` each one's name
-    and text, in the order of the command line. ``shadowed`` names the global flags in whose place the command has a
-    flag of its own. ``preference`` is the kuberc.
+    A subclass may declare an inherited flag anew, or replace it by a plain value, which is then no flag.
+
+    ``command`` is the command's name, ``argv`` all that follows it, and ``words`` the positional arguments.
+    ``before_dash`` counts the words before ``--`` (None if absent). ``given`` holds the names of the flags that were
+    set, and ``typed`` each flag with its text, in the order of the command line.
     """
 
-    def __init__(self, **values: Any) -> None:
+    help: bool = boolean("show this help", short="h")
+
+    def __init__(self) -> None:
         self.command = ""
+        self.argv: list[str] = []
         self.words: list[str] = []
         self.before_dash: int | None = None
         self.given: set[str] = set()
-        self.shadowed: set[str] = set()
-        self.typed: list[tuple[str, str]] = []
-        self.preference: dict[str, Any] = {}
-        self.__dict__.update(values)
+        self.typed: list[tuple[Flag, str]] = []
 
-    if TYPE_CHECKING:
-
-        def __setattr__(self, name: str, value: Any) -> None: ...
-
-    def __getattr__(self, name: str) -> Any:
-        raise AttributeError(f"the command has no flag --{name.replace('_', '-')}")
+    @classmethod
+    def of(cls, options: object) -> Self:
+        """Return any command's options as this group of flags. If the command lacks the group, return its defaults."""
+        return options if isinstance(options, cls) else cls()
 
 
-class OptionalFlags:
-    """A typed view of any command's options, for code that several share. A flag that it lacks has the value below."""
-
-    all: bool | None = None
-    allow_missing_template_keys: bool = True
-    append_hash: bool = False
-    as_user_extra: Sequence[str] = ()
-    chunk_size: int = 0
-    detach_keys: str = ""
-    dry_run: str | None = None
-    field_selector: str = ""
-    filename: Sequence[str] = ()
-    from_env_file: Sequence[str] = ()
-    from_literal: Sequence[str] = ()
-    kustomize: str = ""
-    local: bool = False
-    match_server_version: bool = False
-    no_headers: bool = False
-    node_port: int = 0
-    otlp_endpoint: str = ""
-    otlp_protocol: str = ""
-    output: str = ""
-    pod_running_timeout: float = 0
-    record: bool = False
-    recursive: bool = False
-    show_managed_fields: bool = False
-    subresource: str | None = None
-    template: str | None = None
-    # Of ``up``: the options that a caller built for an earlier release lack these.
-    container_runtime_endpoint: str | None = None
-    hollow_cpu_usage: str | None = None
-    hollow_crash_rate: str | None = None
-    hollow_memory_usage: str | None = None
-    hollow_nodes: int | None = None
-    hollow_start_time: str | None = None
-    hollow_taint: str | None = None
-    kubernetes_version: str | None = None
-    layout: str | None = None
-    provider: str | None = None
-    publish_services: bool | None = None
-    service_cidr: str | None = None
-    subnet: str | None = None
-    upstream: Sequence[str] = ()
-
-    def __init__(self, options: object) -> None:
-        self._options = options
-
-    if not TYPE_CHECKING:  # mypy would accept any name
-
-        def __getattribute__(self, name):
-            return getattr(super().__getattribute__("_options"), name, getattr(OptionalFlags, name))
+def accepted_flags(options_type: type[Options]) -> list[Flag]:
+    """Return the flags to parse. Of those that have the same name, the last counts, and the others lend their letter."""
+    declared = (value for base in reversed(options_type.__mro__) for value in vars(base).values())
+    flags = (value for value in declared if isinstance(value, Flag))
+    return [flag for flag in flags if isinstance(getattr(options_type, flag.attribute), Flag)]
 
 
-def flags_of(lines: str) -> list[Flag]:
-    """Parse flag declarations from the command table, one per line."""
-    flags = []
-    for line in filter(None, map(str.strip, lines.splitlines())):
-        match = _LINE.fullmatch(line)
-        if match is None:
-            raise ValueError(f"no flag: {line!r}")
-        short, name, default, value, description = match.groups("")
-        flags.append(Flag(name, short, default, description, value))
-    return flags
+def declared_flags(options_type: type[Options], beyond: type[Options] = Options) -> list[Flag]:
+    """Return the flags that these options add to those of their base ``beyond``, the inherited ones first."""
+    attributes = dict.fromkeys(name for base in (*options_type.__mro__[1:], options_type) for name in vars(base))
+    flags = (value for name in attributes if isinstance(value := getattr(options_type, name, None), Flag))
+    return [flag for flag in flags if flag is not getattr(beyond, flag.attribute, None)]
 
 
-def parse(flags: list[Flag], arguments: list[str]) -> Options:
-    """Parse a command's arguments. Flags may appear anywhere before ``--``. Raises FlagError."""
-    names = {declared.name: declared for declared in flags}
-    shorts = {declared.short: declared for declared in flags if declared.short}
-    options = Options(**{declared.attribute: declared.start() for declared in flags})
-    options.shadowed = {declared.name for declared in flags if names[declared.name] is not declared}
+def declared_arguments(options_type: type[Options]) -> list[Argument]:
+    declared = (value for base in reversed(options_type.__mro__) for value in vars(base).values())
+    return [value for value in declared if isinstance(value, Argument)]
+
+
+# -- parsing --
+
+_OptionsT = TypeVar("_OptionsT", bound=Options)
+
+
+def parse(options_type: type[_OptionsT], argv: Iterable[str] = (), *, keeps_unknown_flags: bool = False) -> _OptionsT:
+    """Parse a command's arguments. Flags may appear anywhere before ``--``. Raises FlagError.
+
+    With ``keeps_unknown_flags``, those count as words, for a command that passes them on.
+    """
+    options = options_type()
+    options.argv = list(argv)
+    flags = accepted_flags(options_type)
+    names = {flag.name: flag for flag in flags}
+    negations = {f"no-{flag.name}": flag for flag in flags if flag.is_negatable}
+    shorts = {flag.short: flag for flag in flags if flag.short}
 
     def set_flag(flag: Flag, text: str) -> None:
-        options.typed.append((flag.name, text))
+        options.typed.append((flag, text))
         flag.assign(options, text)
 
-    rest = iter(arguments)
+    rest = iter(options.argv)
     for word in rest:
         if word == "--":
             options.before_dash = len(options.words)
@@ -222,13 +332,17 @@ def parse(flags: list[Flag], arguments: list[str]) -> Options:
         elif word.startswith("--"):
             name, equals, value = word[2:].partition("=")
             name = name.replace("_", "-")
-            if name not in names:
+            if flag := names.get(name):
+                if not equals:
+                    value = flag.implied or _next_argument(rest, f"flag needs an argument: --{name}")
+                set_flag(flag, value)
+            elif name in negations and not equals:
+                set_flag(negations[name], "false")
+            elif keeps_unknown_flags:
+                options.words.append(word)
+            else:
                 raise FlagError(f"unknown flag: --{name}")
-            flag = names[name]
-            if not equals and not (value := flag.alone):
-                value = _next_argument(rest, f"flag needs an argument: --{name}")
-            set_flag(flag, value)
-        elif word.startswith("-") and word != "-":
+        elif word.startswith("-") and word != "-" and (word[1] in shorts or not keeps_unknown_flags):
             _shorthands(shorts, word, rest, set_flag)
         else:
             options.words.append(word)
@@ -246,8 +360,8 @@ def _shorthands(shorts: dict[str, Flag], word: str, rest: Iterator[str], set_fla
         flag = shorts[letter]
         if letters.startswith("="):
             return set_flag(flag, letters[1:])
-        if flag.alone:
-            set_flag(flag, flag.alone)
+        if flag.implied:
+            set_flag(flag, flag.implied)
         elif letters:
             return set_flag(flag, letters)
         else:
@@ -260,3 +374,32 @@ def _next_argument(rest: Iterator[str], message: str) -> str:
     for word in rest:
         return word
     raise FlagError(message)
+
+
+def bind_arguments(options: Options) -> None:
+    """Assign the words to the declared positional arguments. Raises FlagError if there are too few or too many."""
+    words = list(options.words)
+    dash = len(words) if options.before_dash is None else options.before_dash
+    for declared in sorted(declared_arguments(type(options)), key=lambda declared: not declared.follows_dash):
+        if declared.follows_dash:
+            place = slice(dash, None)
+        else:
+            place = slice(None if declared.repeats else 1)
+        taken = words[place]
+        del words[place]
+        if declared.is_required and not taken:
+            raise FlagError(
+                "a command is required after --" if declared.follows_dash else f"{declared.placeholder} is required"
+            )
+        is_list = declared.repeats or declared.follows_dash
+        setattr(options, declared.attribute, taken if is_list else next(iter(taken), None))
+    if words:
+        raise FlagError(f'unexpected argument "{words[0]}"{_equals_hint(options, words[0])}')
+
+
+def _equals_hint(options: Options, word: str) -> str:
+    """Return advice if ``word`` follows a flag whose value may be left out, and so needs an ``=``."""
+    for flag, _ in options.typed:
+        if not flag.is_boolean and (f"--{flag.name}", word) in zip(options.argv, options.argv[1:], strict=False):
+            return f"; write --{flag.name}={word}"
+    return ""

@@ -2,11 +2,12 @@
 
 import os
 import sys
-from importlib import import_module
 from typing import Any
 
-from minik8s.cli.flags import FlagError, Options, flags_of, parse
-from minik8s.cli.table import COMMANDS, CONNECTION, Command, find
+from minik8s.cli.command import Command
+from minik8s.cli.flaggroups import GlobalOptions
+from minik8s.cli.flags import FlagError, Options, bind_arguments, parse
+from minik8s.cli.registry import MODULES, find, load
 from minik8s.cli.util.errors import CliError
 
 
@@ -15,13 +16,12 @@ def run(name: str, arguments: list[str], *, uses_kuberc: bool = True) -> int:
 
     A command that is a step of another passes ``uses_kuberc=False``: a default such as ``dry-run`` would defeat it.
     """
-    command = COMMANDS.get(name)
-    if command is None and arguments[:1] == ["__complete"]:
+    if not name and arguments[:1] == ["__complete"]:
         from minik8s.cli.cmd.completion import complete
 
         return complete(arguments[1:])
-    if command is not None and command.function and command.takes_argv:
-        return int(load(command)(arguments))
+    if name in MODULES and (command := load(name)).is_local:
+        return _run_local(command, arguments)
     try:
         # `kuberc set` must work on a file that is missing or wrong.
         preference = _preference(arguments) if uses_kuberc and not name.startswith("kuberc") else {}
@@ -66,25 +66,14 @@ def _expand(preference: dict[str, Any], name: str, arguments: list[str]) -> tupl
             alias = aliases[word]
             start = [*before, *(alias.get("command") or "").split(), *(alias.get("prependArgs") or ())]
             name, rest = find([*start, *arguments[position + 1 :], *(alias.get("appendArgs") or ())])
-            if not name or COMMANDS[name].takes_argv:
+            if not name or (name in MODULES and load(name).is_local):
                 raise CliError(f'kuberc: the alias "{word}" must stand for one of the commands of kubectl')
             return name, rest, [alias]
     return name, arguments, []
 
 
-def _parse(command: Command, arguments: list[str], entries: list[Any]) -> Options:
-    flags = flags_of(f"{CONNECTION}\n{command.flags}\n-h, --help=false: show this help")
-    options = parse(flags, arguments)
-    for entry in entries:
-        from minik8s.cli.util import kuberc
-
-        kuberc.set_defaults(entry, flags, options)
-    return options
-
-
 def _run_expanded(name: str, arguments: list[str], preference: dict[str, Any], entries: list[Any]) -> int:
-    command = COMMANDS.get(name)
-    if command is None or not command.function:
+    if name not in MODULES:
         from minik8s.cli.cmd import help
 
         return help.without_command(name, arguments)
@@ -92,24 +81,53 @@ def _run_expanded(name: str, arguments: list[str], preference: dict[str, Any], e
         from minik8s.cli.cmd.plugin import exec_plugin
 
         exec_plugin(arguments, "kubectl-create")
+    command = load(name)
     try:
-        options = _parse(command, arguments, entries)
-    except FlagError as error:
-        print(f"error: {error}\nSee 'mk8s {name} --help' for usage.", file=sys.stderr)
-        return command.flag_error_code
-    if options.help:
-        from minik8s.cli.cmd import help
+        options = _parse(command, arguments)
+        for entry in entries:
+            from minik8s.cli.util import kuberc
 
-        print(help.command_help(command))
-        return 0
+            kuberc.set_defaults(entry, options)
+    except FlagError as error:
+        return _report(command, error)
+    if options.help:
+        return _print_help(name)
     from minik8s.cli.util.session import execute
 
-    options.command = name
+    assert isinstance(options, GlobalOptions)
     options.preference = preference
-    return execute(load(command), options)
+    return execute(command.function, options)
 
 
-def load(command: Command) -> Any:
-    """Import the command's module and return its function."""
-    module, _, function = command.location.partition(":")
-    return getattr(import_module(module), function)
+def _run_local(command: Command, arguments: list[str]) -> int:
+    if not command.parses_flags:
+        options = command.options_type()
+        options.argv = arguments
+        return int(command.function(options))
+    try:
+        options = _parse(command, arguments)
+        if options.help:
+            return _print_help(command.name)
+        if not command.keeps_unknown_flags:
+            bind_arguments(options)
+        return int(command.function(options))
+    except FlagError as error:
+        return _report(command, error)
+
+
+def _parse(command: Command, arguments: list[str]) -> Options:
+    options = parse(command.options_type, arguments, keeps_unknown_flags=command.keeps_unknown_flags)
+    options.command = command.name
+    return options
+
+
+def _report(command: Command, error: FlagError) -> int:
+    print(f"error: {error}\nSee 'mk8s {command.name} --help' for usage.", file=sys.stderr)
+    return command.flag_error_code
+
+
+def _print_help(name: str) -> int:
+    from minik8s.cli.cmd import help
+
+    print(help.command_help(name))
+    return 0

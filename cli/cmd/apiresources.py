@@ -3,21 +3,33 @@
 from __future__ import annotations
 
 from operator import attrgetter
-from typing import TYPE_CHECKING
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions, NoHeadersFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.restmapper import preferred_versions
 from minik8s.cli.util.session import Session
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ApiResourcesOptions, ApiVersionsOptions
-
 #: The order of the resources, by ``--sort-by``.
 _SORT_KEYS = {"": attrgetter("group", "plural"), "name": attrgetter("plural"), "kind": attrgetter("kind")}
 
 
+class ApiResourcesOptions(NoHeadersFlags):
+    api_group: str = flags.string("list only the resources of this API group")
+    cached: bool = flags.boolean("use the discovery cache instead of querying the server")
+    categories: list[str] = flags.string_slice("list only the resources in these categories")
+    namespaced: bool = flags.boolean(
+        "if set, list only namespaced (true) or only cluster-scoped (false) resources", default=True
+    )
+    output: str = flags.string("output format: wide or name", short="o")
+    sort_by: str = flags.string("sort by name or kind")
+    verbs: list[str] = flags.string_slice("list only the resources that support all of these verbs")
+
+
+@declare("api-resources", ApiResourcesOptions)
 async def api_resources(session: Session, options: ApiResourcesOptions) -> int:
     resources = preferred_versions(await session.mapper.resources(fresh=not options.cached))
     if options.output not in ("", "wide", "name"):
@@ -56,7 +68,8 @@ def _row(resource: ApiResource, is_wide: bool) -> list[str]:
     return row
 
 
-async def api_versions(session: Session, options: ApiVersionsOptions) -> int:
+@declare("api-versions", GlobalOptions)
+async def api_versions(session: Session, options: GlobalOptions) -> int:
     for api_version in sorted({resource.api_version for resource in await session.mapper.resources(fresh=True)}):
         print(api_version)
     return 0

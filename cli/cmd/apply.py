@@ -5,13 +5,25 @@ from __future__ import annotations
 import contextlib
 import sys
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import PatchError, create
 from minik8s.apimachinery.schema.definitions import schema_of_kind
+from minik8s.cli import flags
 from minik8s.cli.cmd import pruning
-from minik8s.cli.cmd.serverside import apply_server_side
+from minik8s.cli.cmd.pruning import PruneFlags
+from minik8s.cli.cmd.serverside import ServerSideFlags, apply_server_side
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    AllFlags,
+    DeleteFlags,
+    FilenameFlags,
+    RecordFlags,
+    SubresourceFlags,
+    ValidateFlags,
+    WriteFlags,
+)
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, patching, writer
 from minik8s.cli.resource.deletion import wait_until_gone
@@ -22,14 +34,41 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 from minik8s.util.formats import jsontext, jsonvalue
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ApplyOptions
-
-
 #: Another client may write between our read and our patch. kubectl makes as many attempts.
 _ATTEMPTS = 6
 
 
+class ApplyOptions(
+    PruneFlags,
+    ServerSideFlags,
+    FilenameFlags,
+    AllFlags,
+    SubresourceFlags,
+    ValidateFlags,
+    RecordFlags,
+    WriteFlags,
+    DeleteFlags,
+):
+    openapi_patch: bool = flags.boolean(
+        "accepted for compatibility; lists always merge by their kind's schema", default=True
+    )
+    overwrite: bool = flags.boolean(
+        "overwrite fields that others changed since the last apply (false: fail instead)", default=True
+    )
+    subresource: str = flags.string("with --server-side: apply to this subresource, such as status")
+
+
+@declare(
+    "apply",
+    ApplyOptions,
+    usage="(-f FILENAME | -k DIRECTORY)",
+    examples="""
+    mk8s apply -f web.yaml
+    cat web.yaml | mk8s apply -f -
+    mk8s apply -f manifests/ -R --server-side
+    mk8s apply -f manifests/ --prune -l app=web
+    """,
+)
 async def apply(session: Session, options: ApplyOptions) -> int:
     """Create or update each object of the files, and then prune if asked to."""
     _check_flags(options)

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import AllNamespacesFlags, NoHeadersFlags, PrintFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import AuthCanIOptions, AuthWhoamiOptions
-
 
 _VERBS = (
     "get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "use", "bind", "impersonate",
@@ -20,6 +18,21 @@ _VERBS = (
 )  # fmt: skip
 
 
+class AuthCanIOptions(AllNamespacesFlags, NoHeadersFlags):
+    list: bool = flags.boolean("list all of your permissions in the namespace")
+    quiet: bool = flags.boolean("print nothing; report the result by the exit code", short="q")
+    subresource: str = flags.string("check access to this subresource, such as log")
+
+
+@declare(
+    "auth can-i",
+    AuthCanIOptions,
+    usage="VERB [TYPE | TYPE/NAME | NONRESOURCEURL]",
+    examples="""
+    mk8s auth can-i create pods --as=system:serviceaccount:default:robot
+    mk8s auth can-i --list
+    """,
+)
 async def can_i(session: Session, options: AuthCanIOptions) -> int:
     """Ask the server whether the user may make a request. The exit code is 0 only if so."""
     if options.list and (options.quiet or options.all_namespaces or options.subresource):
@@ -106,7 +119,8 @@ def _go_list(values: list[str] | None) -> str:
     return f"[{' '.join(values or [])}]"
 
 
-async def whoami(session: Session, options: AuthWhoamiOptions) -> int:
+@declare("auth whoami", PrintFlags)
+async def whoami(session: Session, options: PrintFlags) -> int:
     """Print the user's name, groups and other attributes, as the server authenticates them."""
     printing.check_format(options)
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview", "metadata": {}}

@@ -6,18 +6,16 @@ from __future__ import annotations
 
 import sys
 from itertools import product
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import FilenameFlags, WriteFlags
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import AuthReconcileOptions
-
 
 _GROUP = "rbac.authorization.k8s.io"
 _AUTOUPDATE = "rbac.authorization.kubernetes.io/autoupdate"
@@ -29,6 +27,12 @@ _RULE_FIELDS = {
 _SUBJECT_FIELDS = {"kind": "Kind", "apiGroup": "APIGroup", "name": "Name", "namespace": "Namespace"}
 
 
+class AuthReconcileOptions(FilenameFlags, WriteFlags):
+    remove_extra_permissions: bool = flags.boolean("also remove rules that are not in the files")
+    remove_extra_subjects: bool = flags.boolean("also remove subjects that are not in the files")
+
+
+@declare("auth reconcile", AuthReconcileOptions, usage="-f FILENAME", examples="mk8s auth reconcile -f rbac.yaml")
 async def reconcile(session: Session, options: AuthReconcileOptions) -> int:
     if options.words:
         raise CliError("no arguments are allowed")

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import FilenameFlags, GeneratorFlags, RecordFlags, field_manager_flag
 from minik8s.cli.generators import new_object
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.creation import create_generated
@@ -14,10 +16,28 @@ from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session, require
 from minik8s.kubeclient.rest import ApiError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import AutoscaleOptions
+
+class AutoscaleOptions(FilenameFlags, RecordFlags, GeneratorFlags):
+    field_manager: str = field_manager_flag("kubectl-autoscale")
+    cpu: str = flags.string("target CPU use per pod, as a share of its requests (70%) or an amount (500m)")
+    cpu_percent: int = flags.integer(
+        "the same as --cpu=N% (deprecated)",
+        default=-1,
+        deprecated="Use --cpu with percentage or resource quantity format (e.g., '70%' for utilization or '500m' "
+        "for milliCPU).",
+    )
+    max: int = flags.integer("maximum number of replicas (required)", default=-1)
+    memory: str = flags.string("target memory use per pod, as a share of its requests (70%) or an amount (200Mi)")
+    min: int = flags.integer("minimum number of replicas", default=-1)
+    name: str = flags.string("name of the autoscaler (default: the object's name)")
 
 
+@declare(
+    "autoscale",
+    AutoscaleOptions,
+    usage="(-f FILENAME | TYPE NAME | TYPE/NAME) [--min=MINPODS] --max=MAXPODS [--cpu=CPU]",
+    examples="mk8s autoscale deployment web --min=2 --max=5 --cpu=80%",
+)
 async def autoscale(session: Session, options: AutoscaleOptions) -> int:
     """Create a HorizontalPodAutoscaler for each selected workload."""
     require(options, "max")

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import FilenameFlags, PrintFlags
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import CertificateOptions
 
 
 class _Decision(NamedTuple):
@@ -24,6 +24,12 @@ _APPROVE = _Decision("approve", "Approved", "Denied")
 _DENY = _Decision("deny", "Denied", "Approved")
 
 
+class CertificateOptions(FilenameFlags, PrintFlags):
+    force: bool = flags.boolean("add the condition even if the request already has it")
+
+
+@declare("certificate approve", CertificateOptions, usage="(-f FILENAME | NAME)")
+@declare("certificate deny", CertificateOptions, usage="(-f FILENAME | NAME)")
 async def approve_or_deny(session: Session, options: CertificateOptions) -> int:
     """Approve or deny CertificateSigningRequests, depending on the command's name."""
     decision = _APPROVE if options.command.endswith("approve") else _DENY

@@ -6,17 +6,15 @@ import contextlib
 import io
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import AllNamespacesFlags, GlobalOptions, PodRunningTimeoutFlags, PrintFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ClusterInfoDumpOptions, ClusterInfoOptions
-
 
 _KINDS = (
     ("v1", "events"), ("v1", "replicationcontrollers"), ("v1", "services"), ("apps/v1", "daemonsets"),
@@ -24,6 +22,16 @@ _KINDS = (
 )  # fmt: skip
 
 
+class ClusterInfoDumpOptions(AllNamespacesFlags, PrintFlags, PodRunningTimeoutFlags):
+    namespaces: list[str] = flags.string_slice("namespaces to export (default: the current one and kube-system)")
+    output: str = flags.string("output format: json or yaml", default="json", short="o")
+    output_directory: str = flags.string("write files below this directory instead of to standard output")
+    pod_running_timeout: float = flags.duration(
+        "accepted for compatibility; pods that are not running have no log", default="20s"
+    )
+
+
+@declare("cluster-info dump", ClusterInfoDumpOptions, examples="mk8s cluster-info dump --output-directory=/tmp/cluster")
 async def dump(session: Session, options: ClusterInfoDumpOptions) -> int:
     """Dump the nodes, and the workloads, events and pod logs of the selected namespaces."""
     if options.output not in ("json", "yaml"):
@@ -84,7 +92,8 @@ async def _dump_logs(session: Session, options: ClusterInfoDumpOptions, namespac
     _dump_text(options, f"{namespace}/{name}/logs.txt", text)
 
 
-async def cluster_info(session: Session, options: ClusterInfoOptions) -> int:
+@declare("cluster-info", GlobalOptions)
+async def cluster_info(session: Session, options: GlobalOptions) -> int:
     await session.client.json("GET", "/version")
     print(f"Kubernetes control plane is running at {session.config.server}")
     print("\nTo further debug and diagnose cluster problems, use 'mk8s cluster-info dump'.")

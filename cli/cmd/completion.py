@@ -1,22 +1,18 @@
-"""Shell completion, from the command table and the cluster."""
+"""Shell completion, from the commands' declarations and the cluster."""
 
 from __future__ import annotations
 
 import os
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.cli.cmd.config import Kubeconfig
-from minik8s.cli.cmd.plugin import plugins as plugins
-from minik8s.cli.flags import flags_of, parse
-from minik8s.cli.table import COMMANDS, CONNECTION, find, subcommands_of
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
+from minik8s.cli.flags import FlagError, declared_flags, parse
+from minik8s.cli.registry import MODULES, SUMMARIES, find, load, subcommands_of
 from minik8s.cli.util.errors import UsageError
 from minik8s.cli.util.session import Session, execute
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import CompletionOptions
-    from minik8s.cli.options.shared import GlobalOptions
-
 
 #: Each script calls ``mk8s __complete`` with the words typed so far. That prints one candidate per line, with a tab
 #: before its description.
@@ -42,7 +38,8 @@ complete -c mk8s -f -a '(__mk8s_complete)'""",
 }
 
 
-async def script(session: Session, options: CompletionOptions) -> int:
+@declare("completion", GlobalOptions, usage="SHELL", examples="mk8s completion bash >> ~/.bashrc")
+async def script(session: Session, options: GlobalOptions) -> int:
     if not options.words:
         raise UsageError("Shell not specified.")
     if len(options.words) > 1:
@@ -57,15 +54,13 @@ def complete(arguments: list[str]) -> int:
     """Print the completions of the last argument, for ``mk8s __complete WORD... PREFIX``. Errors are suppressed."""
     *before, prefix = arguments or [""]
     name, rest = find(before)
-    command = COMMANDS.get(name)
-    global_flags = "" if command and command.takes_argv else CONNECTION
-    flags = flags_of(global_flags + ((command.flags or "") if command else ""))
+    command = load(name) if name in MODULES else None
     if prefix.startswith("-"):
-        _print_candidates([(f"--{flag.name}", flag.help) for flag in sorted(flags)], prefix)
-    elif command is None or (subcommands_of(name) and not rest):
-        listed = subcommands_of(name if command else "")
-        _print_candidates([(candidate.name.rpartition(" ")[2], candidate.summary) for candidate in listed], prefix)
-    if command is None or command.takes_argv or prefix.startswith("-") or not command.function:
+        accepted = declared_flags(command.options_type if command else GlobalOptions)
+        _print_candidates(sorted({f"--{flag.name}": flag.help for flag in accepted}.items()), prefix)
+    elif not name or not rest:
+        _print_candidates([(other.rpartition(" ")[2], SUMMARIES[other]) for other in subcommands_of(name)], prefix)
+    if command is None or command.is_local or prefix.startswith("-"):
         return 0
 
     async def complete_argument(session: Session, options: GlobalOptions) -> int:
@@ -74,9 +69,10 @@ def complete(arguments: list[str]) -> int:
         return 0
 
     try:
-        options = parse(flags, rest)
-    except Exception:
+        options = parse(command.options_type, rest)
+    except FlagError:
         return 0
+    assert isinstance(options, GlobalOptions)
     sys.stderr = open(os.devnull, "w")  # noqa: SIM115
     execute(complete_argument, options)
     return 0

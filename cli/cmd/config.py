@@ -7,8 +7,11 @@ import os
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions, NoHeadersFlags, PrintFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session, kubeconfig_path, pretty_json
@@ -17,30 +20,16 @@ from minik8s.util.formats import reader
 from minik8s.util.host import userfile
 from minik8s.util.strconv import parse_bool
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import (
-        ConfigCurrentContextOptions,
-        ConfigDeleteOptions,
-        ConfigGetContextsOptions,
-        ConfigGetNamesOptions,
-        ConfigRenameContextOptions,
-        ConfigSetClusterOptions,
-        ConfigSetContextOptions,
-        ConfigSetCredentialsOptions,
-        ConfigSetOptions,
-        ConfigUnsetOptions,
-        ConfigUseContextOptions,
-        ConfigViewOptions,
-    )
-    from minik8s.cli.options.shared import EmbedFlags, GlobalOptions
-
-
 Document = dict[str, Any]
 _Options = TypeVar("_Options", bound="GlobalOptions")
 _SECTIONS = kubeconfigfile.SECTIONS
 _BOOLEANS = ("insecure-skip-tls-verify", "disable-compression", "provideClusterInfo")
 #: The fields of each section's entries.
 _FIELDS = {section: {*kubeconfigfile.SHAPE[section][0][body], "extensions"} for section, body in _SECTIONS.items()}
+
+
+class EmbedFlags(GlobalOptions):
+    embed_certs: bool = flags.boolean("store the content of the files instead of their paths")
 
 
 class Kubeconfig:
@@ -138,7 +127,8 @@ def _name_to_set(options: GlobalOptions, kind: str) -> str:
     raise CliError(f"you must specify a non-empty {kind} name")
 
 
-async def current_context(session: Session, options: ConfigCurrentContextOptions) -> int:
+@declare("config current-context", GlobalOptions)
+async def current_context(session: Session, options: GlobalOptions) -> int:
     config = Kubeconfig(options, together=True)
     if not config.current:
         raise CliError("current-context is not set")
@@ -146,8 +136,9 @@ async def current_context(session: Session, options: ConfigCurrentContextOptions
     return 0
 
 
+@declare("config use-context", GlobalOptions, usage="CONTEXT_NAME")
 @_editing
-async def use_context(session: Session, options: ConfigUseContextOptions) -> int:
+async def use_context(session: Session, options: GlobalOptions) -> int:
     config = Kubeconfig(options)
     name = _single_argument(options)
     if not name:
@@ -160,6 +151,11 @@ async def use_context(session: Session, options: ConfigUseContextOptions) -> int
     return 0
 
 
+class ConfigGetContextsOptions(NoHeadersFlags):
+    output: str = flags.string("set to name to print only the names", short="o")
+
+
+@declare("config get-contexts", ConfigGetContextsOptions, usage="[(-o|--output=)name)]")
 async def get_contexts(session: Session, options: ConfigGetContextsOptions) -> int:
     """Print the named contexts, or all, and mark the current one."""
     config = Kubeconfig(options, together=True)
@@ -187,7 +183,9 @@ async def get_contexts(session: Session, options: ConfigGetContextsOptions) -> i
     return 0
 
 
-async def get_names(session: Session, options: ConfigGetNamesOptions) -> int:
+@declare("config get-clusters", GlobalOptions)
+@declare("config get-users", GlobalOptions)
+async def get_names(session: Session, options: GlobalOptions) -> int:
     """Print the names of all clusters or users, for ``get-clusters`` and ``get-users``."""
     print("NAME")
     section = options.command.rpartition("-")[2]
@@ -196,8 +194,11 @@ async def get_names(session: Session, options: ConfigGetNamesOptions) -> int:
     return 0
 
 
+@declare("config delete-cluster", GlobalOptions, usage="NAME")
+@declare("config delete-context", GlobalOptions, usage="NAME")
+@declare("config delete-user", GlobalOptions, usage="NAME")
 @_editing
-async def delete_entry(session: Session, options: ConfigDeleteOptions) -> int:
+async def delete_entry(session: Session, options: GlobalOptions) -> int:
     """Delete a kubeconfig entry, for ``delete-cluster``, ``delete-context`` and ``delete-user``."""
     name = _single_argument(options)
     kind = options.command.rpartition("-")[2]
@@ -214,8 +215,9 @@ async def delete_entry(session: Session, options: ConfigDeleteOptions) -> int:
     return 0
 
 
+@declare("config rename-context", GlobalOptions, usage="CONTEXT_NAME NEW_NAME")
 @_editing
-async def rename_context(session: Session, options: ConfigRenameContextOptions) -> int:
+async def rename_context(session: Session, options: GlobalOptions) -> int:
     """Rename a context, and also ``current-context``, which may be in another file."""
     if len(options.words) != 2:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
@@ -239,6 +241,18 @@ async def rename_context(session: Session, options: ConfigRenameContextOptions) 
     return 0
 
 
+class ConfigSetContextOptions(GlobalOptions):
+    cluster: str = flags.string("cluster entry that the context refers to")
+    current: bool = flags.boolean("change the active context")
+    user: str = flags.string("user entry that the context refers to")
+
+
+@declare(
+    "config set-context",
+    ConfigSetContextOptions,
+    usage="[NAME | --current] [--cluster=cluster_nickname] [--user=user_nickname] [--namespace=namespace]",
+    examples="mk8s config set-context --current --namespace=shop",
+)
 @_editing
 async def set_context(session: Session, options: ConfigSetContextOptions) -> int:
     """Create a context, or change the fields that the flags name."""
@@ -286,6 +300,11 @@ def _parent(body: Document, fields: list[str], path: str) -> Document:
     return body
 
 
+class ConfigSetOptions(GlobalOptions):
+    set_raw_bytes: bool = flags.boolean("for a *-data property: take the value as raw bytes, not as base64")
+
+
+@declare("config set", ConfigSetOptions, usage="PROPERTY_NAME PROPERTY_VALUE")
 @_editing
 async def set_property(session: Session, options: ConfigSetOptions) -> int:
     if len(options.words) != 2:
@@ -318,8 +337,9 @@ def _decoded(text: str) -> bytes:
         raise CliError("error decoding input value: it is not base64; --set-raw-bytes takes it as it is") from None
 
 
+@declare("config unset", GlobalOptions, usage="PROPERTY_NAME")
 @_editing
-async def unset_property(session: Session, options: ConfigUnsetOptions) -> int:
+async def unset_property(session: Session, options: GlobalOptions) -> int:
     """Remove a field, a whole cluster, context or user, or all the entries of a section."""
     path = _single_argument(options)
     if path in _SECTIONS:
@@ -343,6 +363,19 @@ async def unset_property(session: Session, options: ConfigUnsetOptions) -> int:
     return 0
 
 
+class ConfigSetClusterOptions(EmbedFlags):
+    certificate_authority: str = flags.string("CA certificate file for verifying the server")
+    insecure_skip_tls_verify: bool = flags.boolean("do not verify the server's certificate")
+    proxy_url: str = flags.string("URL of the proxy for reaching the server")
+    server: str = flags.string("URL of the API server")
+    tls_server_name: str = flags.string("host name to expect in the server's certificate")
+
+
+@declare(
+    "config set-cluster",
+    ConfigSetClusterOptions,
+    usage="NAME [--server=server] [--certificate-authority=path/to/certificate/authority]",
+)
 @_editing
 async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int:
     """Create a cluster entry, or change the fields that the flags name."""
@@ -371,6 +404,27 @@ async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int
     return 0
 
 
+class ConfigSetCredentialsOptions(EmbedFlags):
+    auth_provider: str = flags.string("name of the auth provider plugin")
+    auth_provider_arg: list[str] = flags.string_array("KEY=VALUE setting of the auth provider; may be repeated")
+    client_certificate: str = flags.string("client certificate file")
+    client_key: str = flags.string("private key file of the client certificate")
+    exec_api_version: str = flags.string("API version of the credential plugin")
+    exec_arg: list[str] = flags.string_array("argument for the credential plugin; may be repeated")
+    exec_command: str = flags.string("program to run as the credential plugin")
+    exec_env: list[str] = flags.string_array("KEY=VALUE in the credential plugin's environment; may be repeated")
+    exec_interactive_mode: str = flags.string("whether the credential plugin may prompt: Never, IfAvailable or Always")
+    exec_provide_cluster_info: bool = flags.boolean("pass the cluster's details to the credential plugin")
+    password: str = flags.string("password for HTTP basic authentication")
+    token: str = flags.string("bearer token to authenticate with")
+    username: str = flags.string("user name for HTTP basic authentication")
+
+
+@declare(
+    "config set-credentials",
+    ConfigSetCredentialsOptions,
+    usage="NAME [--client-certificate=path/to/certfile] [--client-key=path/to/keyfile] [--token=bearer_token]",
+)
 @_editing
 async def set_credentials(session: Session, options: ConfigSetCredentialsOptions) -> int:
     """Create a user entry, or change the fields that the flags name."""
@@ -495,6 +549,15 @@ def _minified(config: Kubeconfig) -> Document:
     return {**config.document, **sections, "current-context": config.current}
 
 
+class ConfigViewOptions(PrintFlags):
+    flatten: bool = flags.boolean("embed the content of certificate and key files")
+    merge: bool = flags.boolean("combine all files in $KUBECONFIG", default=True)
+    minify: bool = flags.boolean("show only the entries that the active context uses")
+    output: str = flags.string("output format: json, yaml or jsonpath=...", default="yaml", short="o")
+    raw: bool = flags.boolean("include keys, certificates and tokens")
+
+
+@declare("config view", ConfigViewOptions, examples="mk8s config view --minify")
 async def view(session: Session, options: ConfigViewOptions) -> int:
     """Print the kubeconfig. Credentials are redacted unless ``--raw`` or ``--flatten`` is set."""
     if not (options.merge or options.kubeconfig):

@@ -11,18 +11,17 @@ import sys
 import tarfile
 import tempfile
 from pathlib import Path, PurePosixPath
-from typing import IO, TYPE_CHECKING, NamedTuple
+from typing import IO, NamedTuple
 
+from minik8s.cli import flags
 from minik8s.cli.cmd.exec import PROTOCOLS, exit_code, parse_outcome
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.resource import pods
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.transport.wire import ConnectionBroken
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import CpOptions
-
 
 _CHUNK = 1 << 16
 
@@ -48,6 +47,21 @@ def parse_file_spec(text: str) -> FileSpec:
     return FileSpec(pod, namespace, path)
 
 
+class CpOptions(GlobalOptions):
+    container: str = flags.string("container to use (default: the pod's default container)", short="c")
+    no_preserve: bool = flags.boolean("do not restore the modes of downloaded files")
+    retries: int = flags.integer("how often to retry a download whose connection breaks (-1: no limit)")
+
+
+@declare(
+    "cp",
+    CpOptions,
+    usage="<file-spec-src> <file-spec-dest>",
+    examples="""
+    mk8s cp page.html web-0:/srv/index.html
+    mk8s cp shop/web-0:/var/log/app logs
+    """,
+)
 @concurrent
 async def copy(session: Session, options: CpOptions) -> int:
     """Copy a file or directory to or from a container. Only a download is retried."""

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import CreateFlags, EditorFlags, RawFlags, RecordFlags, SelectorFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.last_applied import saved
@@ -13,15 +14,29 @@ from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import CreateOptions
+
+class CreateOptions(SelectorFlags, RecordFlags, CreateFlags, EditorFlags, RawFlags):
+    edit: bool = flags.boolean("open the objects in an editor first")
+    raw: str = flags.string("send the file in a POST request to this API path")
 
 
+@declare(
+    "create",
+    CreateOptions,
+    usage="-f FILENAME",
+    examples="""
+    mk8s create -f pod.yaml
+    mk8s create deployment web --image=nginx --replicas=3
+    mk8s create configmap settings --from-literal=MODE=prod --from-file=app.conf
+    """,
+)
 async def create_from_files(session: Session, options: CreateOptions) -> int:
     """Create each object of ``-f`` or ``-k``. One that is rejected does not stop the others."""
     if options.words:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     writer.check(options)
+    if options.raw and options.edit:
+        raise CliError("--raw and --edit are mutually exclusive")
     if options.raw:
         return await writer.send_raw(session, options, "POST")
 

@@ -9,22 +9,21 @@ import contextlib
 import copy
 import random
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import PatchError, strategic
 from minik8s.apimachinery.schema.definitions import schema_of_kind
+from minik8s.cli import flags
 from minik8s.cli.cmd.exec import attach_or_log
 from minik8s.cli.cmd.run import IMAGE_REFERENCE
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import AttachFlags, FileFlags
 from minik8s.cli.flags import key_values
 from minik8s.cli.resource import builder, manifests, pods, watching, writer
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import DebugOptions
-
 
 #: The alphabet of generated names: no vowels, and no digits that resemble them.
 _LETTERS = "bcdfghjklmnpqrstvwxz2456789"
@@ -62,6 +61,43 @@ def _random_suffix() -> str:
     return "".join(random.choices(_LETTERS, k=5))
 
 
+class DebugOptions(FileFlags, AttachFlags):
+    arguments_only: bool = flags.boolean("treat the words after -- as arguments, not as the command")
+    attach: bool = flags.boolean("attach to the debug container (default: with -i)")
+    filename: list[str] = flags.string_slice("manifests that name the pods or nodes", short="f")
+    custom: str = flags.string("file with a partial container spec to merge in")
+    keep_annotations: bool = flags.boolean("with --copy-to: keep the pod's annotations")
+    keep_init_containers: bool = flags.boolean("with --copy-to: keep the init containers", default=True)
+    keep_labels: bool = flags.boolean("with --copy-to: keep the pod's labels")
+    keep_liveness: bool = flags.boolean("with --copy-to: keep the liveness probes")
+    keep_readiness: bool = flags.boolean("with --copy-to: keep the readiness probes")
+    keep_startup: bool = flags.boolean("with --copy-to: keep the startup probes")
+    profile: str = flags.string(
+        "security profile: legacy, general, baseline, restricted, netadmin or sysadmin", default="general"
+    )
+    replace: bool = flags.boolean("with --copy-to: delete the original pod")
+    container: str = flags.string("name of the new container", short="c")
+    copy_to: str = flags.string("debug a copy of the pod with this name")
+    env: list[str] = flags.string_array("environment variable as KEY=VALUE; may be repeated")
+    image: str = flags.string("image of the new container")
+    image_pull_policy: str = flags.string("pull policy: Always, IfNotPresent or Never")
+    same_node: bool = flags.boolean("with --copy-to: run the copy on the same node")
+    set_image: list[str] = flags.string_slice("with --copy-to: change images, as CONTAINER=IMAGE")
+    share_processes: bool = flags.boolean(
+        "with --copy-to: share one process namespace among the containers", default=True
+    )
+    target: str = flags.string("share the process namespace of this container")
+
+
+@declare(
+    "debug",
+    DebugOptions,
+    usage="(POD | TYPE[[.VERSION].GROUP]/NAME) [ -- COMMAND [args...] ]",
+    examples="""
+    mk8s debug web-0 -it --image=mk8s.local/host -- sh
+    mk8s debug node/node-1 -it --image=mk8s.local/host -- sh
+    """,
+)
 async def debug(session: Session, options: DebugOptions) -> int:
     """Start a debug container for each target, and attach to it if asked to."""
     words = options.words[: options.before_dash]

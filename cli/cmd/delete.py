@@ -3,18 +3,55 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
 
+from minik8s.cli import flags
 from minik8s.cli.cmd.deleting import delete_all
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    AllFlags,
+    AllNamespacesFlags,
+    DeleteFlags,
+    DryRunFlags,
+    FieldSelectorFlags,
+    RawFlags,
+    SelectorFlags,
+    read_cascade,
+)
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_until_gone
 from minik8s.cli.util.errors import CliError, Failures, print_error
 from minik8s.cli.util.session import Session
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import DeleteOptions
+
+class DeleteOptions(
+    SelectorFlags, FieldSelectorFlags, AllNamespacesFlags, AllFlags, DryRunFlags, DeleteFlags, RawFlags
+):
+    cascade: str = flags.custom(
+        read_cascade, "how to delete dependents: background, foreground or orphan", "background", implied="background"
+    )
+    force: bool = flags.boolean("remove objects at once, without waiting for the kubelet to confirm")
+    grace_period: int = flags.integer(
+        "seconds allowed for graceful termination (-1: the pod's own setting)", default=-1
+    )
+    ignore_not_found: bool = flags.boolean("do not fail if an object does not exist")
+    interactive: bool = flags.boolean("list the objects and ask for confirmation first", short="i")
+    now: bool = flags.boolean("the same as --grace-period=1")
+    output: str = flags.string("set to name to print only type/name", short="o")
+    raw: str = flags.string("send a DELETE request to this API path")
+    timeout: float = flags.duration("how long to wait for the removal, such as 30s (0: no limit)")
+    wait: bool = flags.boolean("wait until the objects have been removed", default=True)
 
 
+@declare(
+    "delete",
+    DeleteOptions,
+    usage="([-f FILENAME] | TYPE [(NAME | -l label | --all)])",
+    examples="""
+    mk8s delete pod web-0 --now
+    mk8s delete deploy,svc -l app=web
+    mk8s delete -f web.yaml --cascade=foreground
+    """,
+)
 async def delete(session: Session, options: DeleteOptions) -> int:
     """Delete the selected objects, and wait until they are gone unless ``--wait=false``."""
     _complete(options)

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from minik8s.cli.flaggroups import DeleteFlags
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import DeleteOptions, ReplaceOptions, RunOptions
-
 
 async def delete_all(
     session: Session,
-    options: DeleteOptions | ReplaceOptions | RunOptions,
+    options: DeleteFlags,
     items: list[builder.Info],
     failures: Failures,
     *,
@@ -39,7 +35,7 @@ async def delete_all(
     return terminating
 
 
-def _print_deleted(options: DeleteOptions | ReplaceOptions | RunOptions, item: builder.Info) -> None:
+def _print_deleted(options: DeleteFlags, item: builder.Info) -> None:
     if options.output == "name":
         print(item.label, flush=True)
         return

@@ -6,23 +6,36 @@ Kinds with their own describer are in :mod:`cli.describers`. Any other kind is p
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
 from minik8s.cli.describers import describer_of
 from minik8s.cli.describers.writer import PrefixWriter
+from minik8s.cli.flaggroups import AllNamespacesFlags, ChunkFlags, FilenameFlags, SelectorFlags
 from minik8s.cli.resource import builder
 from minik8s.cli.resource.related import list_related
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import DescribeOptions
-
-
 #: kubectl shows no events for these kinds.
 _WITHOUT_EVENTS = ("Event", "Secret", "Namespace", "Role", "ClusterRole", "NetworkPolicy")
 
 
+class DescribeOptions(FilenameFlags, SelectorFlags, AllNamespacesFlags, ChunkFlags):
+    show_events: bool = flags.boolean("include the events of each object", default=True)
+
+
+@declare(
+    "describe",
+    DescribeOptions,
+    usage="(-f FILENAME | TYPE [NAME_PREFIX | -l label] | TYPE/NAME)",
+    examples="""
+    mk8s describe pod web-0
+    mk8s describe deploy -l app=web
+    mk8s describe nodes
+    """,
+)
 async def describe(session: Session, options: DescribeOptions) -> int:
     """Describe the selected objects. If no object has the given name, describe those whose names start with it."""
     if not (options.words or options.filename or options.kustomize):

@@ -7,11 +7,15 @@ import shlex
 import sys
 import tempfile
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
 from minik8s.cli.cmd import pruning
 from minik8s.cli.cmd.apply import merge
+from minik8s.cli.cmd.pruning import PruneFlags
+from minik8s.cli.cmd.serverside import ServerSideFlags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import DryRunFlags, FilenameFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
@@ -23,13 +27,24 @@ from minik8s.kubeclient.rest import APPLY_PATCH, ApiError
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.util.host import programs
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import DiffOptions
+
+class DiffOptions(PruneFlags, ServerSideFlags, FilenameFlags, DryRunFlags):
+    concurrency: int = flags.integer("accepted for compatibility; objects are compared one at a time", default=1)
+    prune: bool = flags.boolean("include the objects that apply --prune would delete")
+    show_managed_fields: bool = flags.boolean("include metadata.managedFields in the comparison")
+    show_secrets: bool = flags.boolean("show the values of Secrets instead of asterisks")
+    dry_run: str = "server"  # no flag: a diff never stores anything
 
 
+@declare(
+    "diff",
+    DiffOptions,
+    usage="-f FILENAME",
+    examples="mk8s diff -f web.yaml",
+    flag_error_code=2,  # 1 means differences
+)
 async def diff(session: Session, options: DiffOptions) -> int:
     """Compare live objects with the result of applying the files. Return 1 if they differ and 2 on error, like diff."""
-    options.dry_run = "server"
     if options.server_side and "field-manager" not in options.given:
         options.field_manager = "kubectl"
     try:

@@ -5,21 +5,20 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from minik8s.api.pod import is_terminal
 from minik8s.apimachinery.meta import Object, controller_of, parse_time
 from minik8s.apimachinery.selectors import parse_labels
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import ChunkFlags, DryRunFlags, GracePeriodFlags, SelectorFlags
 from minik8s.cli.resource import builder, watching, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session, concurrent, with_timeout
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ApiError
 from minik8s.util import wait
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import CordonOptions, DrainOptions, UncordonOptions
-    from minik8s.cli.options.shared import CordonFlags, DryRunFlags, SelectorFlags
 
 _DAEMON_SET_ERROR = "cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore)"
 _LOCAL_STORAGE_ERROR = "cannot delete Pods with local storage (use --delete-emptydir-data to override)"
@@ -29,11 +28,17 @@ _UNMANAGED_ERROR = "cannot delete Pods that declare no controller (use --force t
 _Print = Callable[..., None]
 
 
-async def cordon(session: Session, options: CordonOptions) -> int:
+class CordonFlags(SelectorFlags, DryRunFlags):
+    """The flags that ``cordon``, ``uncordon`` and ``drain`` share."""
+
+
+@declare("cordon", CordonFlags, usage="NODE", examples="mk8s cordon node-1")
+async def cordon(session: Session, options: CordonFlags) -> int:
     return await _cordon_all(session, options, True)
 
 
-async def uncordon(session: Session, options: UncordonOptions) -> int:
+@declare("uncordon", CordonFlags, usage="NODE", examples="mk8s uncordon node-1")
+async def uncordon(session: Session, options: CordonFlags) -> int:
     return await _cordon_all(session, options, False)
 
 
@@ -73,6 +78,27 @@ async def _cordon(session: Session, options: DryRunFlags, node: builder.Info, un
     say(f"{node.label} {outcome}{writer.SUFFIXES[writer.dry_run(options)]}")
 
 
+class DrainOptions(CordonFlags, ChunkFlags, GracePeriodFlags):
+    delete_emptydir_data: bool = flags.boolean("also evict pods with emptyDir volumes, whose data is lost")
+    disable_eviction: bool = flags.boolean("delete pods instead of evicting them, which bypasses disruption budgets")
+    force: bool = flags.boolean("also evict pods without a controller, which are not recreated")
+    ignore_daemonsets: bool = flags.boolean("skip DaemonSet pods instead of failing")
+    pod_selector: str = flags.string("evict only the pods that match this label selector")
+    skip_wait_for_delete_timeout: int = flags.integer(
+        "skip pods whose deletion is overdue by this many seconds (0: skip none)"
+    )
+    timeout: float = flags.duration("how long to wait, such as 60s (0: no limit)")
+
+
+@declare(
+    "drain",
+    DrainOptions,
+    usage="NODE",
+    examples="""
+    mk8s drain node-1 --ignore-daemonsets
+    mk8s drain node-1 --force --delete-emptydir-data --grace-period=10
+    """,
+)
 async def drain(session: Session, options: DrainOptions, say: _Print = print) -> int:
     """Cordon the selected nodes, evict their pods, and wait until those are gone. ``say`` reports the progress."""
     try:

@@ -5,9 +5,19 @@ from __future__ import annotations
 import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    EditorFlags,
+    FieldManagerFlags,
+    FilenameFlags,
+    RecordFlags,
+    SubresourceFlags,
+    ValidateFlags,
+    field_manager_flag,
+)
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, patching, writer
 from minik8s.cli.resource.builder import Info
@@ -20,11 +30,6 @@ from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
 from minik8s.util.formats import jsonvalue
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import EditOptions
-    from minik8s.cli.options.shared import EditorFlags
-
-
 _HEADER = """# Please edit the object below. Lines beginning with a '#' will be ignored,
 # and an empty file will abort the edit. If an error occurs while saving this file will be
 # reopened with the relevant failures.
@@ -32,6 +37,19 @@ _HEADER = """# Please edit the object below. Lines beginning with a '#' will be 
 """
 
 
+class EditOptions(FilenameFlags, SubresourceFlags, ValidateFlags, FieldManagerFlags, RecordFlags, EditorFlags):
+    save_config: bool = flags.boolean("store the manifest in the last-applied annotation, for a later apply")
+    field_manager: str = field_manager_flag("kubectl-edit")
+    output_patch: bool = flags.boolean("print the patch that is sent")
+    subresource: str = flags.string("edit this subresource, such as status")
+
+
+@declare(
+    "edit",
+    EditOptions,
+    usage="(RESOURCE/NAME | TYPE | -f FILENAME)",
+    examples="KUBE_EDITOR=nano mk8s edit deployment/web",
+)
 async def edit(session: Session, options: EditOptions) -> int:
     """Open the selected objects in one editor, as a List if there are several, and patch those that were changed."""
     check_flags(options)

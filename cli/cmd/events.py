@@ -4,20 +4,31 @@ from __future__ import annotations
 
 import sys
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
 from minik8s.cli.describers.writer import event_age, parse_time
+from minik8s.cli.flaggroups import AllNamespacesFlags, ChunkFlags, NoHeadersFlags, PrintFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.resource.builder import list_all, parse_names
 from minik8s.cli.resource.watching import until_request_timeout
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import EventsOptions
+
+class EventsOptions(AllNamespacesFlags, ChunkFlags, PrintFlags, NoHeadersFlags):
+    for_: str = flags.string("show only the events about this TYPE/NAME")
+    types: list[str] = flags.string_slice("show only these event types: Normal, Warning")
+    watch: bool = flags.boolean("after listing, print each new event", short="w")
 
 
+@declare(
+    "events",
+    EventsOptions,
+    usage="[--for TYPE/NAME] [--watch] [--types=Normal,Warning]",
+    examples="mk8s events --for pod/web-0 --watch",
+)
 async def events(session: Session, options: EventsOptions) -> int:
     """Print events, oldest first, and then watch for more if asked to."""
     printing.check_format(options)

@@ -16,21 +16,18 @@ import tty
 from collections.abc import Callable, Coroutine, Iterator
 from concurrent import futures
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
 from minik8s.cli.cmd.detach import DetachKeys
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import AttachFlags, DetachFlags, FileFlags, PodRunningTimeoutFlags
 from minik8s.cli.resource import manifests, pods
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import AttachOptions, ExecOptions
-    from minik8s.cli.options.shared import AttachFlags
-
 
 PROTOCOLS = ["v5.channel.k8s.io", "v4.channel.k8s.io"]
 _CHUNK = 1 << 15
@@ -40,6 +37,19 @@ class _Interrupted(CliError):
     """A session failed after some of its output was written, so that nothing can take its place."""
 
 
+class ExecOptions(FileFlags, PodRunningTimeoutFlags, AttachFlags):
+    filename: list[str] = flags.string_slice("a manifest that names the pod or workload", short="f")
+
+
+@declare(
+    "exec",
+    ExecOptions,
+    usage="(POD | TYPE/NAME) [-c CONTAINER] [flags] -- COMMAND [args...]",
+    examples="""
+    mk8s exec web-0 -- date
+    mk8s exec -it deploy/web -- sh
+    """,
+)
 async def execute(session: Session, options: ExecOptions) -> int:
     """Run a command in a container and return its exit code."""
     split = len(options.words) if options.before_dash is None else options.before_dash
@@ -64,6 +74,11 @@ async def execute(session: Session, options: ExecOptions) -> int:
     return await connect(session, options, pod, container, command)
 
 
+class AttachOptions(PodRunningTimeoutFlags, AttachFlags, DetachFlags):
+    """The command has no flags of its own."""
+
+
+@declare("attach", AttachOptions, usage="(POD | TYPE/NAME) -c CONTAINER", examples="mk8s attach web-0 -i -t")
 async def attach(session: Session, options: AttachOptions) -> int:
     if not options.words:
         raise CliError("at least 1 argument is required for attach")
@@ -117,7 +132,7 @@ async def connect(
             print("Unable to use a TTY - input is not a terminal or the right kind of file", file=sys.stderr)
         options.tty = options.tty and not options.stdin
     can_detach = command is None and options.stdin and options.tty
-    detach_keys = DetachKeys(OptionalFlags(options).detach_keys) if can_detach else None
+    detach_keys = DetachKeys(DetachFlags.of(options).detach_keys) if can_detach else None
 
     params: list[tuple[str, Any]] = [("command", word) for word in command or []]
     params += [("container", container), ("stdout", "true")]

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import textwrap
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ExplainOptions
-
 
 Schema = dict[str, Any]
 #: How an empty enum value is printed.
@@ -20,6 +19,18 @@ _ENUM_VALUES_SHOWN = 4
 _WHOLE_WORDS: Any = {"break_long_words": False, "break_on_hyphens": False}
 
 
+class ExplainOptions(GlobalOptions):
+    api_version: str = flags.string("use this API version, such as apps/v1")
+    output: str = flags.string("output format; only plaintext is supported", default="plaintext", short="o")
+    recursive: bool = flags.boolean("list all nested fields, without their descriptions")
+
+
+@declare(
+    "explain",
+    ExplainOptions,
+    usage="TYPE [--recursive=FALSE|TRUE] [--api-version=api-version-group]",
+    examples="mk8s explain deployment.spec.strategy",
+)
 async def explain(session: Session, options: ExplainOptions) -> int:
     """Print the documentation of a resource, or of a field such as ``pod.spec.containers``."""
     if not options.words:

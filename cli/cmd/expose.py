@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import FilenameFlags, GeneratorFlags, RecordFlags, field_manager_flag
 from minik8s.cli.generators import int_or_string, labels_of, new_object
-from minik8s.cli.generators.overrides import apply_overrides
+from minik8s.cli.generators.overrides import OverrideFlags, apply_overrides
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.creation import create_generated
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ExposeOptions
-
 
 #: The group and kind of what can be exposed -> the path to the labels of its pods.
 _LABEL_PATHS = {
@@ -27,6 +24,28 @@ _LABEL_PATHS = {
 }
 
 
+class ExposeOptions(OverrideFlags, FilenameFlags, RecordFlags, GeneratorFlags):
+    field_manager: str = field_manager_flag("kubectl-expose")
+    cluster_ip: str = flags.string("cluster IP to request, or None for a headless Service")
+    external_ip: str = flags.string("external IP address that also routes to the Service")
+    labels: str = flags.string("labels of the service", short="l")
+    load_balancer_ip: str = flags.string("IP address to request for the load balancer")
+    name: str = flags.string("name of the Service (default: the object's name)")
+    port: str = flags.string("port of the Service (default: the ports that the object declares)")
+    protocol: str = flags.string("TCP, UDP or SCTP")
+    selector: str = flags.string("label selector for the Service's pods (default: the object's selector)")
+    session_affinity: str = flags.string("None or ClientIP")
+    target_port: str = flags.string("pod port to send traffic to, by number or name")
+    type: str = flags.string("Service type: ClusterIP, NodePort, LoadBalancer or ExternalName")
+
+
+@declare(
+    "expose",
+    ExposeOptions,
+    usage="(-f FILENAME | TYPE NAME) [--port=port] [--protocol=TCP|UDP|SCTP] [--target-port=number-or-name] "
+    "[--name=name]",
+    examples="mk8s expose deployment web --port=80 --target-port=8080",
+)
 async def expose(session: Session, options: ExposeOptions) -> int:
     """Create a Service for each selected object, with the object's own selector and ports by default."""
     writer.check(options)

@@ -5,10 +5,22 @@ from __future__ import annotations
 import os
 import re
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
+from minik8s.cli import flags
+from minik8s.cli.command import declare
 from minik8s.cli.describers.writer import age
+from minik8s.cli.flaggroups import (
+    AllNamespacesFlags,
+    ChunkFlags,
+    FieldSelectorFlags,
+    FilenameFlags,
+    NoHeadersFlags,
+    PrintFlags,
+    SelectorFlags,
+    SubresourceFlags,
+)
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests
 from minik8s.cli.util.discovery import ApiResource
@@ -16,14 +28,43 @@ from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import GetOptions
-
-
 _KEEP_BYTES = "surrogateescape"
 _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 
 
+class GetOptions(
+    FilenameFlags,
+    SelectorFlags,
+    FieldSelectorFlags,
+    AllNamespacesFlags,
+    ChunkFlags,
+    SubresourceFlags,
+    PrintFlags,
+    NoHeadersFlags,
+):
+    ignore_not_found: bool = flags.boolean("do not fail if an object does not exist")
+    label_columns: list[str] = flags.string_slice("add a column for each of these labels", short="L")
+    output_watch_events: bool = flags.boolean("with --watch: show ADDED, MODIFIED or DELETED for each change")
+    raw: str = flags.string("send a GET request to this API path and print the response unchanged")
+    server_print: bool = flags.boolean("use the server's table columns (false: only name and age)", default=True)
+    show_kind: bool = flags.boolean("print names as type/name")
+    show_labels: bool = flags.boolean("add a last column with all labels")
+    sort_by: str = flags.string("sort by this JSONPath, such as .metadata.creationTimestamp")
+    watch: bool = flags.boolean("after listing, print every change", short="w")
+    watch_only: bool = flags.boolean("print changes without listing first")
+
+
+@declare(
+    "get",
+    GetOptions,
+    usage="TYPE[.VERSION][.GROUP][/NAME] [NAME...] [-l label]",
+    examples="""
+    mk8s get pods -n shop -o wide
+    mk8s get deploy,svc -n shop -l app=web
+    mk8s get pod web-0 -o jsonpath='{.status.podIP}'
+    mk8s get pods -A --watch
+    """,
+)
 async def get(session: Session, options: GetOptions) -> int:
     """Print or watch the selected objects, as tables unless ``-o`` names another format."""
     if options.raw:

@@ -1,13 +1,15 @@
-"""Renders help from the command table, and handles command lines that name no runnable command."""
+"""Renders help from the commands' declarations, and handles command lines that name no runnable command."""
 
 import contextlib
 import sys
 import textwrap
+from collections.abc import Sequence
 
 from minik8s.cli.cmd.plugin import exec_plugin
-from minik8s.cli.flags import Flag, FlagError, flags_of, parse
-from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, Command, subcommands_of
-from minik8s.cli.util.arguments import parser_for
+from minik8s.cli.command import Command
+from minik8s.cli.flaggroups import GlobalOptions
+from minik8s.cli.flags import Argument, Flag, FlagError, declared_arguments, declared_flags, parse
+from minik8s.cli.registry import GROUPS, MODULES, SUMMARIES, load, subcommands_of
 from minik8s.cli.util.errors import program_name
 
 _GLOBAL = 'Run "mk8s options" to see the flags that all API commands share.'
@@ -21,44 +23,71 @@ _HEADINGS = {"Reading, editing and deleting objects": "Editing objects"}
 def overview() -> str:
     """Render the top-level help, which lists the everyday commands, and then the others by group."""
     lines = ["mk8s: a real multi-process Kubernetes in Python. Start with: mk8s up"]
-    lines += ["", "Everyday commands:", *_listed([COMMANDS[name] for name in _EVERYDAY])]
+    lines += ["", "Everyday commands:", *_listed(_EVERYDAY)]
     for group, commands in GROUPS.items():
-        others = [command for command in commands if " " not in command.name and command.name not in _EVERYDAY]
+        others = [name for name in commands if " " not in name and name not in _EVERYDAY]
         lines += ["", f"{_HEADINGS.get(group, group)}:", *_listed(others)]
     lines += ["", "Usage:", "  mk8s COMMAND [options]", ""]
     return "\n".join([*lines, 'Run "mk8s <command> --help" to see its flags and examples.', _GLOBAL])
 
 
-def _listed(commands: list[Command]) -> list[str]:
+def _listed(commands: Sequence[str]) -> list[str]:
     """Return a line for each command, with the last word of its name and its summary."""
-    names = [command.name.rpartition(" ")[2] for command in commands]
+    names = [command.rpartition(" ")[2] for command in commands]
     width = max([11, *map(len, names)])
-    return [f"  {name:<{width}}   {command.summary}" for name, command in zip(names, commands, strict=True)]
+    return [f"  {name:<{width}}   {SUMMARIES[command]}" for name, command in zip(names, commands, strict=True)]
 
 
-def command_help(command: Command) -> str:
+def command_help(name: str) -> str:
     """Render a command's help: description, examples, subcommands, options and usage."""
-    if command.description:
-        return parser_for(command.name).format_help().rstrip()
-    lines = [f"{command.summary}."]
-    if command.examples:
+    command = load(name) if name in MODULES else None
+    if command and command.is_local:
+        return _local_help(command)
+    lines = [f"{SUMMARIES[name]}."]
+    if command and command.examples:
         lines += ["", "Examples:", textwrap.indent(textwrap.dedent(command.examples).strip(), "  ")]
-    subcommands = subcommands_of(command.name)
+    subcommands = subcommands_of(name)
     if subcommands:
         lines += ["", "Subcommands:", *_listed(sorted(subcommands))]
-    flags = sorted(flags_of(command.flags or ""))
-    if flags:
-        lines += ["", "Options:", "\n\n".join(map(_option, flags))]
-    usage = command.usage or ("SUBCOMMAND" if subcommands else "")
-    lines += ["", "Usage:", f"  mk8s {command.name} {usage} [options]".replace("  [", " ["), ""]
+    if command and (flags := declared_flags(command.options_type, beyond=GlobalOptions)):
+        lines += ["", "Options:", "\n\n".join(map(_option, sorted(flags, key=lambda flag: flag.name)))]
+    usage = (command and command.usage) or ("SUBCOMMAND" if subcommands else "")
+    lines += ["", "Usage:", f"  mk8s {name} {usage} [options]".replace("  [", " ["), ""]
     if subcommands:
-        lines.append(f'Run "mk8s {command.name} <command> --help" to see its flags and examples.')
+        lines.append(f'Run "mk8s {name} <command> --help" to see its flags and examples.')
     return "\n".join([*lines, _GLOBAL])
 
 
 def _option(flag: Flag) -> str:
-    short = f"-{flag.short}, " if flag.short else ""
-    return f"    {short}--{flag.name}={flag.default.replace('[,]', '[]')}:\n\t{flag.help}"
+    return f"    {flag.spellings}={flag.shown_default}:\n\t{flag.help}"
+
+
+def _local_help(command: Command) -> str:
+    """Render the help of a local command. Its flags keep their order, and show a placeholder instead of a default."""
+    arguments = declared_arguments(command.options_type)
+    usage = command.usage or " ".join([*map(_argument_usage, arguments), "[options]"])
+    sections = {
+        "Arguments": [f"    {argument.placeholder}:\n\t{argument.help}" for argument in arguments if argument.help],
+        "Options": [f"    {_local_heading(flag)}:\n\t{flag.help}" for flag in declared_flags(command.options_type)],
+        "Usage": [f"  mk8s {command.name} {usage}"],
+    }
+    paragraphs = [f"{title}:\n" + "\n\n".join(entries) for title, entries in sections.items() if entries]
+    return "\n\n".join([command.description, *paragraphs])
+
+
+def _argument_usage(argument: Argument) -> str:
+    if argument.repeats:
+        return f"{argument.placeholder} [{argument.placeholder} ...]"
+    return argument.placeholder if argument.is_required else f"[{argument.placeholder}]"
+
+
+def _local_heading(flag: Flag) -> str:
+    if flag.is_negatable:
+        return f"{flag.spellings}, --no-{flag.name}"
+    if flag.is_boolean:
+        return flag.spellings
+    value = flag.placeholder or flag.attribute.upper()
+    return f"{flag.spellings}[={value}]" if flag.implied else f"{flag.spellings}={value}"
 
 
 def options() -> str:
@@ -67,7 +96,7 @@ def options() -> str:
         [
             "Every command that calls the API server takes these flags:",
             "",
-            *(_option(flag) + "\n" for flag in flags_of(CONNECTION)),
+            *(_option(flag) + "\n" for flag in declared_flags(GlobalOptions)),
         ]
     )
 
@@ -80,13 +109,13 @@ def without_command(name: str, arguments: list[str]) -> int:
     words = [word for word in arguments if not word.startswith("-")]
     if name:
         with contextlib.suppress(FlagError):  # in `-n shop create secret x`, shop is not an argument
-            words = parse([*flags_of(CONNECTION), Flag("help", "h", "false", "")], arguments).words
+            words = parse(GlobalOptions, arguments).words
         return _without_subcommand(name, words, arguments)
 
     if words[:1] == ["help"]:
         topic = " ".join(words[1:])
-        if topic in COMMANDS:
-            print(command_help(COMMANDS[topic]))
+        if topic in SUMMARIES:
+            print(command_help(topic))
             return 0
         if topic:
             print(f"Unknown help topic [`{'` `'.join(words[1:])}`]", file=sys.stderr)
@@ -108,7 +137,7 @@ def _without_subcommand(name: str, words: list[str], arguments: list[str]) -> in
     if words:
         print(f"error: unknown command \"{words[0]}\"\nSee 'mk8s {name} -h' for help and examples", file=sys.stderr)
         return 1
-    print(command_help(COMMANDS[name]))
+    print(command_help(name))
     return 0 if {"-h", "--help", "help"} & set(arguments) else 1
 
 
@@ -130,7 +159,7 @@ def similar(word: str) -> list[str]:
     """Return the command that ``word`` means, else those that start with it or are within two edits."""
     if word in _SYNONYMS:
         return [_SYNONYMS[word]]
-    names = sorted(name for name in COMMANDS if " " not in name)
+    names = sorted(name for name in SUMMARIES if " " not in name)
     return [name for name in names if name.startswith(word.lower()) or distance(word.lower(), name) <= 2]
 
 

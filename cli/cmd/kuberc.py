@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions, PrintFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.util import kuberc
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, require
 from minik8s.util.host import userfile
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import KubercSetOptions, KubercViewOptions
 
 #: ``--section`` -> the flags that belong to it.
 _SECTIONS = {
@@ -30,6 +30,11 @@ def _path(session: Session) -> str:
     raise CliError("KUBERC is disabled via KUBERC=off environment variable")
 
 
+class KubercViewOptions(PrintFlags):
+    output: str = flags.string("output format: json, yaml or jsonpath=...", default="yaml", short="o")
+
+
+@declare("kuberc view", KubercViewOptions)
 async def view(session: Session, options: KubercViewOptions) -> int:
     path = _path(session)
     if not os.path.exists(path):
@@ -39,6 +44,26 @@ async def view(session: Session, options: KubercViewOptions) -> int:
     return 0
 
 
+class KubercSetOptions(GlobalOptions):
+    allowlist_entry: list[str] = flags.string_slice(
+        "with --policy=Allowlist: a plugin that may run, as command=PROGRAM"
+    )
+    appendarg: list[str] = flags.string_array("a word that the alias adds at the end; may be repeated")
+    command_: str = flags.string("the command that gets the defaults, or that the alias runs")
+    name: str = flags.string("name of the alias")
+    option: list[str] = flags.string_array("a default, as FLAG=VALUE; may be repeated")
+    overwrite: bool = flags.boolean("change the entry if it exists")
+    policy: str = flags.string("which credential plugins may run: AllowAll, DenyAll or Allowlist")
+    prependarg: list[str] = flags.string_array("a word that the alias adds right after the command; may be repeated")
+    section: str = flags.string("what to store: aliases, defaults or credentialplugin")
+
+
+@declare(
+    "kuberc set",
+    KubercSetOptions,
+    usage="--section=SECTION",
+    examples="mk8s kuberc set --section=aliases --name=pods --command=get --prependarg=pods --option=output=wide",
+)
 async def set_entry(session: Session, options: KubercSetOptions) -> int:
     """Add or change one entry, keeping the file's other entries and documents."""
     require(options, "section")

@@ -2,20 +2,47 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.names import label_value
 from minik8s.apimachinery.patch import json_merge
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    AllFlags,
+    AllNamespacesFlags,
+    FieldManagerFlags,
+    FieldSelectorFlags,
+    FilenameFlags,
+    LocalFlags,
+    RecordFlags,
+    ResourceVersionFlags,
+    SelectorFlags,
+    WriteFlags,
+    field_manager_flag,
+)
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.recorder import CHANGE_CAUSE, recorded
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, ApiError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import AnnotateOptions, LabelOptions
-    from minik8s.cli.options.shared import MetadataFlags
+
+class MetadataFlags(
+    FilenameFlags,
+    SelectorFlags,
+    FieldSelectorFlags,
+    AllNamespacesFlags,
+    AllFlags,
+    WriteFlags,
+    LocalFlags,
+    FieldManagerFlags,
+    RecordFlags,
+    ResourceVersionFlags,
+):
+    """The flags that ``label`` and ``annotate`` share."""
+
+    list: bool = flags.boolean("print the current values instead of changing them")
+    overwrite: bool = flags.boolean("allow existing values to be replaced")
 
 
 def assignments(words: list[str], noun: str = "") -> tuple[list[str], dict[str, str], list[str]]:
@@ -39,10 +66,38 @@ def assignments(words: list[str], noun: str = "") -> tuple[list[str], dict[str, 
     return targets, values, removed
 
 
+class LabelOptions(MetadataFlags):
+    field_manager: str = field_manager_flag("kubectl-label")
+
+
+@declare(
+    "label",
+    LabelOptions,
+    usage="[--overwrite] (-f FILENAME | TYPE NAME) KEY_1=VAL_1 ... KEY_N=VAL_N",
+    examples="""
+    mk8s label pods web-0 tier=front
+    mk8s label --overwrite pods -l app=web tier=back
+    mk8s label node node-1 tier-
+    """,
+)
 async def label(session: Session, options: LabelOptions) -> int:
     return await _change_metadata(session, options, "labels")
 
 
+class AnnotateOptions(MetadataFlags):
+    field_manager: str = field_manager_flag("kubectl-annotate")
+
+
+@declare(
+    "annotate",
+    AnnotateOptions,
+    usage="[--overwrite] (-f FILENAME | TYPE NAME) KEY_1=VAL_1 ... KEY_N=VAL_N",
+    examples="""
+    mk8s annotate pods web-0 tier=front
+    mk8s annotate --overwrite pods -l app=web tier=back
+    mk8s annotate node node-1 tier-
+    """,
+)
 async def annotate(session: Session, options: AnnotateOptions) -> int:
     return await _change_metadata(session, options, "annotations")
 

@@ -3,10 +3,26 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
 from minik8s.cli.cmd.edit import check_flags, edit_text
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    AllFlags,
+    EditorFlags,
+    FieldManagerFlags,
+    FileFlags,
+    FilenameFlags,
+    GlobalOptions,
+    OutputFlags,
+    RecordFlags,
+    SelectorFlags,
+    ValidateFlags,
+    WriteFlags,
+    field_manager_flag,
+)
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.builder import Info
@@ -17,19 +33,18 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH
 from minik8s.util.formats import jsontext
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import (
-        ApplyEditLastAppliedOptions,
-        ApplySetLastAppliedOptions,
-        ApplyViewLastAppliedOptions,
-    )
-    from minik8s.cli.options.shared import GlobalOptions
-
 
 def _annotation(item: Info) -> str:
     return (item.obj["metadata"].get("annotations") or {}).get(LAST_APPLIED) or ""
 
 
+class ApplyViewLastAppliedOptions(FilenameFlags, SelectorFlags, AllFlags, OutputFlags):
+    output: str = flags.string("output format: yaml or json", default="yaml", short="o")
+
+
+@declare(
+    "apply view-last-applied", ApplyViewLastAppliedOptions, usage="(TYPE [NAME | -l label] | TYPE/NAME | -f FILENAME)"
+)
 async def view(session: Session, options: ApplyViewLastAppliedOptions) -> int:
     if options.output not in ("json", "yaml"):
         raise UsageError(f"Unexpected -o output mode: {options.output}, the flag 'output' must be one of yaml|json")
@@ -45,6 +60,11 @@ async def view(session: Session, options: ApplyViewLastAppliedOptions) -> int:
     return 0
 
 
+class ApplySetLastAppliedOptions(FileFlags, WriteFlags):
+    create_annotation: bool = flags.boolean("add the annotation to objects that lack it")
+
+
+@declare("apply set-last-applied", ApplySetLastAppliedOptions, usage="-f FILENAME")
 async def set_(session: Session, options: ApplySetLastAppliedOptions) -> int:
     writer.check(options)
     checked = []
@@ -72,6 +92,11 @@ async def _annotate(
     return await writer.send(session, options, "PATCH", item, change, content_type=MERGE_PATCH)
 
 
+class ApplyEditLastAppliedOptions(FilenameFlags, ValidateFlags, FieldManagerFlags, RecordFlags, EditorFlags):
+    field_manager: str = field_manager_flag("kubectl-client-side-apply")
+
+
+@declare("apply edit-last-applied", ApplyEditLastAppliedOptions, usage="(RESOURCE/NAME | -f FILENAME)")
 async def edit(session: Session, options: ApplyEditLastAppliedOptions) -> int:
     check_flags(options)
     code = 0

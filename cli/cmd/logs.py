@@ -5,18 +5,16 @@ component. Upstream: ``kubectl/pkg/cmd/logs``.
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import PodRunningTimeoutFlags, SelectorFlags
 from minik8s.cli.localcluster import componentlogs
 from minik8s.cli.resource import pods
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient.rest import ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import LogsOptions
-
 
 _EXPECTED = (
     "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\n"
@@ -37,10 +35,40 @@ def _check(options: LogsOptions) -> None:
         raise CliError("at most one of `sinceTime` or `sinceSeconds` may be specified")
 
 
+class LogsOptions(SelectorFlags, PodRunningTimeoutFlags):
+    all_containers: bool = flags.boolean("show the logs of every container in the pod")
+    all_pods: bool = flags.boolean("show the logs of every pod of the workload")
+    container: str = flags.string("container to use (default: the pod's default container)", short="c")
+    follow: bool = flags.boolean("keep streaming new output", short="f")
+    ignore_errors: bool = flags.boolean("with -f: continue if one of several streams fails")
+    insecure_skip_tls_verify_backend: bool = flags.boolean("do not verify the kubelet's certificate")
+    limit_bytes: int = flags.integer("stop after this many bytes (0: no limit)")
+    max_log_requests: int = flags.integer("with -f: maximum number of concurrent streams", default=5)
+    pod_running_timeout: float = flags.duration("how long to wait for a matching pod to exist", default="20s")
+    prefix: bool = flags.boolean("start each line with the pod and container name")
+    previous: bool = flags.boolean("show the log from before the container's last restart", short="p")
+    since: float = flags.duration("show only lines newer than this duration, such as 5m")
+    since_time: str = flags.string("show only lines after this RFC 3339 time")
+    tail: int = flags.integer("show only this many last lines (-1: all, or 10 with a selector)", default=-1)
+    timestamps: bool = flags.boolean("start each line with its timestamp")
+
+
+@declare(
+    "logs",
+    LogsOptions,
+    usage="[-f] [-p] (POD | TYPE/NAME | COMPONENT) [-c CONTAINER]",
+    examples="""
+    mk8s logs web-0
+    mk8s logs -f deployment/web
+    mk8s logs -l app=web --prefix --tail=20
+    mk8s logs web-0 -c init --previous
+    mk8s logs -f --tail=20 scheduler             # component/scheduler, if a pod has that name too
+    """,
+)
 async def logs(session: Session, options: LogsOptions) -> int:
     """Print the log of a local component, or those of the selected containers."""
     _check(options)
-    if await componentlogs.print_log(session, options):
+    if await componentlogs.print_log(session, options, tail=options.tail, follow=options.follow):
         return 0
 
     selected = await _pods(session, options)

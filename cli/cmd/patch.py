@@ -2,8 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    FieldManagerFlags,
+    FilenameFlags,
+    LocalFlags,
+    RecordFlags,
+    SubresourceFlags,
+    WriteFlags,
+    field_manager_flag,
+)
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, patching, recorder, writer
 from minik8s.cli.resource.manifests import format_yaml_error
@@ -12,10 +21,24 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import JSON_PATCH, ApiError
 from minik8s.util.formats import jsonvalue, reader
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import PatchOptions
+
+class PatchOptions(FilenameFlags, SubresourceFlags, LocalFlags, FieldManagerFlags, RecordFlags, WriteFlags):
+    field_manager: str = field_manager_flag("kubectl-patch")
+    patch: str = flags.string("the patch, in JSON or YAML", short="p")
+    patch_file: str = flags.string("read the patch from this file")
+    subresource: str = flags.string("patch this subresource, such as status or scale")
+    type: str = flags.string("patch format: strategic, merge or json", default="strategic")
 
 
+@declare(
+    "patch",
+    PatchOptions,
+    usage="(-f FILENAME | TYPE NAME) [-p PATCH|--patch-file FILE]",
+    examples="""
+    mk8s patch deployment web -p '{"spec":{"replicas":2}}'
+    mk8s patch pod web-0 --type=json -p '[{"op":"remove","path":"/metadata/labels/x"}]'
+    """,
+)
 async def patch(session: Session, options: PatchOptions) -> int:
     """Apply the patch to each selected object, and report whether it changed anything."""
     if options.local and options.words:

@@ -10,12 +10,13 @@ from collections.abc import Iterator
 from itertools import takewhile
 from typing import TYPE_CHECKING
 
-from minik8s.cli.flags import flags_of, parse
-from minik8s.cli.table import CONNECTION, find
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
+from minik8s.cli.registry import find
 from minik8s.cli.util.errors import CliError, print_error, program_name
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import PluginListOptions
     from minik8s.cli.util.session import Session
 
 
@@ -27,9 +28,14 @@ def exec_plugin(arguments: list[str], prefix: str = "kubectl") -> None:
             from minik8s.cli.util.environment import environment
 
             sys.stdout.flush()
-            os.execve(plugin, [plugin, *arguments[length:]], environment(parse(flags_of(CONNECTION), [])))
+            os.execve(plugin, [plugin, *arguments[length:]], environment(GlobalOptions()))
 
 
+class PluginListOptions(GlobalOptions):
+    name_only: bool = flags.boolean("print file names without their directories")
+
+
+@declare("plugin list", PluginListOptions)
 async def plugins(session: Session, options: PluginListOptions) -> int:
     """List the ``kubectl-*`` files on the PATH, and fail if one of them can never run."""
     paths: list[str] = []

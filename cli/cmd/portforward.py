@@ -9,10 +9,13 @@ import contextlib
 import os
 import sys
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.api.pod import is_terminal
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import PodRunningTimeoutFlags
 from minik8s.cli.resource import pods
 from minik8s.cli.resource.builder import parse_names
 from minik8s.cli.util.errors import CliError, UsageError
@@ -22,10 +25,6 @@ from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.net.relay import chunks, close, reset_after_flush, reset_on_close, send, uploading
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import PortForwardOptions
-
 
 _MAX_PORT = 65535
 #: The channels of a port-forward stream.
@@ -39,6 +38,19 @@ _IN_ADMIN = (
 )
 
 
+class PortForwardOptions(PodRunningTimeoutFlags):
+    address: list[str] = flags.string_slice("local addresses to listen on (default: localhost)")
+
+
+@declare(
+    "port-forward",
+    PortForwardOptions,
+    usage="TYPE/NAME [options] [LOCAL_PORT:]REMOTE_PORT [...[LOCAL_PORT_N:]REMOTE_PORT_N]",
+    examples="""
+    mk8s port-forward pod/web-0 8080:80
+    mk8s port-forward service/web 8080:http
+    """,
+)
 @concurrent
 async def forward(session: Session, options: PortForwardOptions) -> int:
     """Forward the ports until the connection to the pod is lost. Never returns normally."""

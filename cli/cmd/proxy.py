@@ -9,9 +9,11 @@ import re
 import socket
 from http import HTTPStatus
 from http.server import SimpleHTTPRequestHandler
-from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient.config.kubeconfig import ConfigError
@@ -24,15 +26,33 @@ from minik8s.net.http1.reading import read_head
 from minik8s.net.httprequest import encode_head, encode_response_head
 from minik8s.util.errors import error_text
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ProxyOptions
-
-
 _MAX_HEAD = 1 << 16
 #: Request headers that the proxy replaces with its own.
 _REPLACED = ("host", "connection", "authorization")
 
 
+class ProxyOptions(GlobalOptions):
+    accept_hosts: str = flags.string(
+        "regular expressions for the Host headers to allow", default=r"^localhost$,^127\.0\.0\.1$,^\[::1\]$"
+    )
+    accept_paths: str = flags.string("regular expressions for the paths to allow", default="^.*")
+    address: str = flags.string("local address to listen on", default="127.0.0.1")
+    api_prefix: str = flags.string("serve the API below this path", default="/")
+    append_server_path: bool = flags.boolean("prefix request paths with the path of the server's URL")
+    disable_filter: bool = flags.boolean("allow every request; web pages can then use your credentials")
+    port: int = flags.integer("port to listen on (0: any free port)", default=8001, short="p")
+    reject_methods: str = flags.string("regular expressions for the methods to block", default="^$")
+    reject_paths: str = flags.string(
+        "regular expressions for the paths to block", default="^/api/.*/pods/.*/exec,^/api/.*/pods/.*/attach"
+    )
+    unix_socket: str = flags.string("listen on this Unix socket instead of a port", short="u")
+    www: str = flags.string("also serve the files of this directory", short="w")
+    www_prefix: str = flags.string("serve those files below this path", default="/static/", short="P")
+
+
+@declare(
+    "proxy", ProxyOptions, usage="[--port=PORT]", examples="mk8s proxy --port=8001 & curl http://localhost:8001/api"
+)
 @concurrent
 async def proxy(session: Session, options: ProxyOptions) -> int:
     """Serve until interrupted."""

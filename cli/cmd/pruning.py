@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli import flags
+from minik8s.cli.flaggroups import AllFlags, DeleteFlags, GlobalOptions, SelectorFlags
 from minik8s.cli.resource import writer
 from minik8s.cli.resource.builder import Info, Selection, list_all
 from minik8s.cli.resource.deletion import wait_until_gone
@@ -13,11 +12,6 @@ from minik8s.cli.resource.last_applied import LAST_APPLIED
 from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ApplyOptions, DiffOptions
-    from minik8s.cli.options.shared import PruneFlags, SelectorFlags
-
 
 #: The default allowlist, in the group/version/kind form of ``--prune-allowlist``.
 _DEFAULT_ALLOWLIST = (
@@ -28,9 +22,16 @@ _DEFAULT_ALLOWLIST = (
 )  # fmt: skip
 
 
+class PruneFlags(SelectorFlags):
+    """The pruning flags of ``apply`` and ``diff``."""
+
+    prune: bool = flags.boolean("delete previously applied objects that are no longer in the files; needs -l or --all")
+    prune_allowlist: list[str] = flags.string_array("prune only this group/version/kind; may be repeated")
+
+
 def check(options: PruneFlags) -> None:
     """Raise CliError if ``--prune`` has neither ``--all`` nor a selector, or has both."""
-    selects_all = OptionalFlags(options).all in (True, None)  # diff has no --all flag
+    selects_all = not isinstance(options, AllFlags) or options.all  # diff has no --all flag
     if options.prune and not (selects_all or Selection.of(options).selector):
         raise CliError(
             "all resources selected for prune without explicitly passing --all. To prune all resources, pass the "
@@ -61,7 +62,7 @@ async def kinds(session: Session, options: PruneFlags) -> list[ApiResource]:
 
 
 async def prune(
-    session: Session, options: ApplyOptions, looked_through: list[ApiResource], applied: list[Object]
+    session: Session, options: DeleteFlags, looked_through: list[ApiResource], applied: list[Object]
 ) -> None:
     deleted: list[tuple[Info, str]] = []
     for item in await _find_prunable(session, options, looked_through, applied):
@@ -71,13 +72,13 @@ async def prune(
         await wait_until_gone(session, deleted, options.timeout)
 
 
-async def prunable(session: Session, options: DiffOptions, applied: list[Object]) -> list[Info]:
+async def prunable(session: Session, options: PruneFlags, applied: list[Object]) -> list[Info]:
     """Return the objects that pruning would delete, without deleting them."""
     return await _find_prunable(session, options, await kinds(session, options), applied)
 
 
 async def _find_prunable(
-    session: Session, options: SelectorFlags, resources: list[ApiResource], applied: list[Object]
+    session: Session, options: GlobalOptions, resources: list[ApiResource], applied: list[Object]
 ) -> list[Info]:
     """Return the objects that have the last-applied annotation but are not in ``applied``.
 
@@ -85,6 +86,7 @@ async def _find_prunable(
     """
     applied_keys = {(obj["kind"], obj["metadata"].get("namespace"), obj["metadata"]["name"]) for obj in applied}
     namespaces = dict.fromkeys(obj["metadata"]["namespace"] for obj in applied if obj["metadata"].get("namespace"))
+    selector = SelectorFlags.of(options).selector
     if options.namespace:
         namespaces[options.namespace] = None
     places: list[tuple[ApiResource, str | None]]
@@ -92,7 +94,7 @@ async def _find_prunable(
     places += [(resource, None) for resource in resources if not resource.namespaced]
     items = []
     for resource, namespace in places:
-        listed = await list_all(session, options, resource, namespace, label_selector=options.selector)
+        listed = await list_all(session, options, resource, namespace, label_selector=selector)
         for obj in listed["items"]:
             meta = obj["metadata"]
             was_applied = LAST_APPLIED in (meta.get("annotations") or {})

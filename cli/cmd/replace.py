@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.deleting import delete_all
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    DeleteFlags,
+    GeneratorFlags,
+    RawFlags,
+    SubresourceFlags,
+    ValidateFlags,
+    field_manager_flag,
+)
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.deletion import wait_until_gone
@@ -14,10 +21,17 @@ from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ReplaceOptions
+
+class ReplaceOptions(SubresourceFlags, ValidateFlags, GeneratorFlags, DeleteFlags, RawFlags):
+    field_manager: str = field_manager_flag("kubectl-replace")
 
 
+@declare(
+    "replace",
+    ReplaceOptions,
+    usage="-f FILENAME",
+    examples="mk8s get pod web-0 -o yaml | sed 's/nginx:1.26/nginx:1.27/' | mk8s replace -f -",
+)
 async def replace(session: Session, options: ReplaceOptions) -> int:
     """Replace each object of the files. With ``--force``, delete them all first and create them again."""
     _check_flags(options)

@@ -8,12 +8,22 @@ from __future__ import annotations
 
 import copy
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
 from minik8s.cli.describers.pods import pod_template
 from minik8s.cli.describers.writer import PrefixWriter
+from minik8s.cli.flaggroups import (
+    FieldManagerFlags,
+    FilenameFlags,
+    PrintFlags,
+    SelectorFlags,
+    WriteFlags,
+    field_manager_flag,
+)
 from minik8s.cli.resource import builder, recorder, watching, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.history import revision_number, revisions
@@ -21,18 +31,6 @@ from minik8s.cli.resource.last_applied import LAST_APPLIED
 from minik8s.cli.util.errors import CliError, Failures, print_error
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import JSON_PATCH, STRATEGIC_MERGE_PATCH, ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import (
-        RolloutHistoryOptions,
-        RolloutPauseOptions,
-        RolloutRestartOptions,
-        RolloutResumeOptions,
-        RolloutStatusOptions,
-        RolloutUndoOptions,
-    )
-    from minik8s.cli.options.shared import FilenameFlags
-
 
 CHANGE_CAUSE = recorder.CHANGE_CAUSE
 _KINDS = ("Deployment", "DaemonSet", "StatefulSet")
@@ -156,6 +154,18 @@ def _stateful_set_progress(stateful_set: Object) -> tuple[str, bool]:
     return f"statefulset rolling update complete {total} pods at revision {status.get('currentRevision')}...", True
 
 
+class RolloutStatusOptions(FilenameFlags, SelectorFlags):
+    revision: int = flags.integer("fail if another revision replaces this one")
+    timeout: float = flags.duration("how long to wait, such as 60s (0: no limit)")
+    watch: bool = flags.boolean("keep following the rollout until it completes", default=True, short="w")
+
+
+@declare(
+    "rollout status",
+    RolloutStatusOptions,
+    usage="(TYPE NAME | TYPE/NAME)",
+    examples="mk8s rollout status deployment/web --timeout 60s",
+)
 async def status(session: Session, options: RolloutStatusOptions) -> int:
     failures = Failures()
     for item in await _select_workloads(
@@ -199,6 +209,16 @@ def _described(template: Object) -> str:
     return out.unaligned()
 
 
+class RolloutHistoryOptions(FilenameFlags, SelectorFlags, PrintFlags):
+    revision: int = flags.integer("show the pod template of this revision")
+
+
+@declare(
+    "rollout history",
+    RolloutHistoryOptions,
+    usage="(TYPE NAME | TYPE/NAME)",
+    examples="mk8s rollout history deployment/web --revision 2",
+)
 async def history(session: Session, options: RolloutHistoryOptions) -> int:
     """List each workload's revisions, or describe the pod template of ``--revision``."""
     failures = Failures()
@@ -232,6 +252,16 @@ async def history(session: Session, options: RolloutHistoryOptions) -> int:
     return failures.report()
 
 
+class RolloutUndoOptions(FilenameFlags, SelectorFlags, WriteFlags):
+    to_revision: int = flags.integer("the revision to restore (0: the previous one)")
+
+
+@declare(
+    "rollout undo",
+    RolloutUndoOptions,
+    usage="(TYPE NAME | TYPE/NAME)",
+    examples="mk8s rollout undo deployment/web --to-revision 1",
+)
 async def undo(session: Session, options: RolloutUndoOptions) -> int:
     """Roll each workload back to ``--to-revision``, or else to its previous revision."""
     failures = Failures()
@@ -321,21 +351,28 @@ def _rollback_target(item: Info, by_number: dict[int, Object], number: int) -> O
 # --- restart, pause, resume -----------------------------------------------------------------------------------------
 
 
-async def restart(session: Session, options: RolloutRestartOptions) -> int:
+class RolloutPatchOptions(FilenameFlags, SelectorFlags, PrintFlags, FieldManagerFlags):
+    field_manager: str = field_manager_flag("kubectl-rollout")
+
+
+@declare("rollout restart", RolloutPatchOptions, usage="(TYPE NAME | TYPE/NAME)")
+async def restart(session: Session, options: RolloutPatchOptions) -> int:
     now = datetime.now(UTC).astimezone().isoformat(timespec="seconds").replace("+00:00", "Z")
     change = {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": now}}}}
     return await _patch(session, options, change, "restarting", "restarted")
 
 
-async def pause(session: Session, options: RolloutPauseOptions) -> int:
+@declare("rollout pause", RolloutPatchOptions, usage="(TYPE NAME | TYPE/NAME)")
+async def pause(session: Session, options: RolloutPatchOptions) -> int:
     return await _patch(session, options, {"paused": True}, "pausing", "paused")
 
 
-async def resume(session: Session, options: RolloutResumeOptions) -> int:
+@declare("rollout resume", RolloutPatchOptions, usage="(TYPE NAME | TYPE/NAME)")
+async def resume(session: Session, options: RolloutPatchOptions) -> int:
     return await _patch(session, options, {"paused": None}, "resuming", "resumed")
 
 
-async def _patch(session: Session, options: RolloutPauseOptions, spec: Object, doing: str, outcome: str) -> int:
+async def _patch(session: Session, options: RolloutPatchOptions, spec: Object, doing: str, outcome: str) -> int:
     """Merge ``spec`` into the spec of each selected workload."""
     failures = Failures()
     kinds = ("Deployment",) if "paused" in spec else _KINDS

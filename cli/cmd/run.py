@@ -3,25 +3,32 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
 from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
 from minik8s.cli.cmd.deleting import delete_all
 from minik8s.cli.cmd.detach import DetachKeys
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    AttachFlags,
+    DeleteFlags,
+    DetachFlags,
+    FilenameFlags,
+    GeneratorFlags,
+    PodRunningTimeoutFlags,
+    RecordFlags,
+    field_manager_flag,
+)
 from minik8s.cli.flags import key_values
 from minik8s.cli.generators import labels_of, new_object
-from minik8s.cli.generators.overrides import apply_overrides
+from minik8s.cli.generators.overrides import OverrideFlags, apply_overrides
 from minik8s.cli.resource import builder, watching, writer
 from minik8s.cli.resource.creation import create, report
 from minik8s.cli.resource.deletion import wait_until_gone
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session, require, with_timeout
 from minik8s.kubeclient.rest import ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import RunOptions
-
 
 #: An image reference: optional host and port, lowercase path, optional tag and digest.
 IMAGE_REFERENCE = re.compile(
@@ -95,6 +102,43 @@ def _check(options: RunOptions) -> None:
         )
 
 
+class RunOptions(
+    OverrideFlags,
+    FilenameFlags,
+    RecordFlags,
+    GeneratorFlags,
+    DeleteFlags,
+    PodRunningTimeoutFlags,
+    AttachFlags,
+    DetachFlags,
+):
+    field_manager: str = field_manager_flag("kubectl-run")
+    annotations: list[str] = flags.string_array("annotation as KEY=VALUE; may be repeated")
+    attach: bool = flags.boolean("wait for the pod to start, then attach to it")
+    command_: bool = flags.boolean("treat the words after -- as the command, not as its arguments")
+    env: list[str] = flags.string_array("environment variable as KEY=VALUE; may be repeated")
+    expose: bool = flags.boolean("also create a Service for --port")
+    image: str = flags.string("image of the container")
+    image_pull_policy: str = flags.string("pull policy: Always, IfNotPresent or Never")
+    labels: str = flags.string("labels of the pod", short="l")
+    leave_stdin_open: bool = flags.boolean("keep the container's standard input open after the first attach")
+    pod_running_timeout: float = flags.duration("how long to wait for the pod to start", default="1m0s")
+    port: str = flags.string("container port to declare")
+    privileged: bool = flags.boolean("run the container in privileged mode")
+    restart: str = flags.string("restart policy: Always, OnFailure or Never", default="Always")
+    rm: bool = flags.boolean("delete the pod when the attached session ends")
+    container: str = ""  # no flag: it is the pod's only one
+
+
+@declare(
+    "run",
+    RunOptions,
+    usage='NAME --image=image [--env="key=value"] [--port=port] [--command] -- [COMMAND] [args...]',
+    examples="""
+    mk8s run web --image=nginx --port=80
+    mk8s run -it --rm shell --image=mk8s.local/host -- sh
+    """,
+)
 async def run(session: Session, options: RunOptions) -> int:
     """Create the pod, then its Service if asked to, and attach. ``--rm`` removes both, also after a failure."""
     if options.stdin and "attach" not in options.given:

@@ -2,20 +2,33 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import AllFlags, FilenameFlags, RecordFlags, ResourceVersionFlags, SelectorFlags, WriteFlags
 from minik8s.cli.resource import builder, manifests, recorder, watching, writer
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session, require, with_timeout
 from minik8s.kubeclient.rest import MERGE_PATCH, ApiError
 from minik8s.util import wait
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ScaleOptions
-
 _ATTEMPTS = 50
 
 
+class ScaleOptions(FilenameFlags, SelectorFlags, AllFlags, RecordFlags, ResourceVersionFlags, WriteFlags):
+    current_replicas: int = flags.integer("scale only if this is the current number of replicas", default=-1)
+    replicas: int = flags.integer("number of replicas to scale to (required)")
+    timeout: float = flags.duration("how long to wait for the replicas (0: do not wait)")
+
+
+@declare(
+    "scale",
+    ScaleOptions,
+    usage="--replicas=COUNT (-f FILENAME | TYPE NAME)",
+    examples="""
+    mk8s scale deployment/web --replicas=3
+    mk8s scale deploy web --current-replicas=2 --replicas=5
+    """,
+)
 async def scale(session: Session, options: ScaleOptions) -> int:
     """Set the number of replicas of each selected object."""
     require(options, "replicas")

@@ -6,18 +6,17 @@ Without the handover, a field that was applied client-side would stay for ever a
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.flaggroups import FieldManagerFlags, SubresourceFlags, field_manager_flag
 from minik8s.cli.resource import writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.last_applied import LAST_APPLIED
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import APPLY_PATCH, JSON_PATCH, ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ApplyOptions
 
 #: Upstream: ``maxPatchRetry``.
 _HANDOVER_ATTEMPTS = 5
@@ -35,7 +34,15 @@ are the ways you can resolve this warning:
 See https://kubernetes.io/docs/reference/using-api/server-side-apply/#conflicts"""
 
 
-async def apply_server_side(session: Session, item: Info, options: ApplyOptions) -> tuple[Object, str]:
+class ServerSideFlags(FieldManagerFlags):
+    """The flags that choose between the two ways to apply, in ``apply`` and ``diff``."""
+
+    field_manager: str = field_manager_flag("kubectl-client-side-apply")
+    force_conflicts: bool = flags.boolean("with --server-side: take over fields that other managers own")
+    server_side: bool = flags.boolean("use server-side apply, which tracks field ownership")
+
+
+async def apply_server_side(session: Session, item: Info, options: ServerSideFlags) -> tuple[Object, str]:
     """Apply one object, and return the result and ``serverside-applied``. Raises CliError for a conflict."""
 
     async def send(body: Any, content_type: str = APPLY_PATCH, **query: str) -> Object:
@@ -46,7 +53,7 @@ async def apply_server_side(session: Session, item: Info, options: ApplyOptions)
             item,
             body,
             content_type=content_type,
-            subresource=options.subresource,
+            subresource=SubresourceFlags.of(options).subresource,
             query=query,
         )
 
@@ -62,7 +69,7 @@ async def apply_server_side(session: Session, item: Info, options: ApplyOptions)
                 if not (error.conflict and attempts_left):
                     raise
             resource = item.resource.at(session.client)
-            live = await resource.get(item.name, item.namespace, subresource=options.subresource)
+            live = await resource.get(item.name, item.namespace, subresource=SubresourceFlags.of(options).subresource)
         return False
 
     force = "true" if options.force_conflicts else "false"

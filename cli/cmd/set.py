@@ -11,11 +11,25 @@ import re
 import sys
 from collections.abc import Callable
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
 from minik8s.cli.cmd.label import assignments
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    AllFlags,
+    FieldManagerFlags,
+    FilenameFlags,
+    LocalFlags,
+    RecordFlags,
+    ResourceVersionFlags,
+    SelectorFlags,
+    SubjectFlags,
+    WriteFlags,
+    field_manager_flag,
+)
 from minik8s.cli.generators import labels_of
 from minik8s.cli.generators.access import subjects
 from minik8s.cli.resource import builder, manifests, patching, writer
@@ -27,22 +41,14 @@ from minik8s.kubeclient.rest import ApiError
 from minik8s.util.formats import reader
 from minik8s.util.formats.reader.source import check_line_ends
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import (
-        SetEnvOptions,
-        SetImageOptions,
-        SetResourcesOptions,
-        SetSelectorOptions,
-        SetServiceAccountOptions,
-        SetSubjectOptions,
-    )
-    from minik8s.cli.options.shared import WriteFlags
-
-
 _VARIABLE = re.compile(r"[-._a-zA-Z][-._a-zA-Z0-9]*")
 _SOURCES = {"ConfigMap": "configMapKeyRef", "Secret": "secretKeyRef"}
 
 _QUANTITY = re.compile(r"([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)")
+
+
+class SetFlags(FilenameFlags, SelectorFlags, AllFlags, WriteFlags, LocalFlags, FieldManagerFlags):
+    field_manager: str = field_manager_flag("kubectl-set")
 
 
 async def _select(
@@ -128,6 +134,16 @@ def _containers(item: Info, spec: Object, patterns: str) -> list[Object]:
     return containers
 
 
+class SetImageOptions(SetFlags, RecordFlags):
+    """The command has no flags of its own."""
+
+
+@declare(
+    "set image",
+    SetImageOptions,
+    usage="TYPE/NAME CONTAINER_NAME_1=CONTAINER_IMAGE_1 ... CONTAINER_NAME_N=CONTAINER_IMAGE_N",
+    examples="mk8s set image deployment/web web=nginx:1.27",
+)
 async def set_image(session: Session, options: SetImageOptions) -> int:
     """Set container images from ``NAME=IMAGE`` arguments, in which ``*`` stands for every container."""
     targets, images, removed = assignments(options.words, "image")
@@ -157,6 +173,26 @@ async def set_image(session: Session, options: SetImageOptions) -> int:
     return await _update(session, options, targets, "image updated", change, failures, error_prefix)
 
 
+class SetEnvOptions(SetFlags):
+    containers: str = flags.string("change only these containers (wildcards allowed)", default="*", short="c")
+    env: list[str] = flags.string_array("environment variable as KEY=VALUE; may be repeated", short="e")
+    from_: str = flags.string("import the keys of this configmap/NAME or secret/NAME")
+    keys: list[str] = flags.string_slice("with --from: import only these keys")
+    list: bool = flags.boolean("print the environment instead of changing it")
+    overwrite: bool = flags.boolean("allow existing values to be replaced", default=True)
+    prefix: str = flags.string("prefix for the variable names that --from imports")
+    resolve: bool = flags.boolean("with --list: look up values from ConfigMaps and Secrets")
+
+
+@declare(
+    "set env",
+    SetEnvOptions,
+    usage="TYPE/NAME KEY_1=VAL_1 ... KEY_N=VAL_N",
+    examples="""
+    mk8s set env deployment/web MODE=prod DEBUG-
+    mk8s set env deployment/web --from=configmap/settings --prefix=APP_
+    """,
+)
 async def set_env(session: Session, options: SetEnvOptions) -> int:
     """Set, remove or list the environment variables of the selected containers."""
     if "-" in options.words:  # the same as --env=-
@@ -314,6 +350,18 @@ def _canonical(text: str) -> dict[str, str]:
         raise CliError(str(error)) from None
 
 
+class SetResourcesOptions(SetFlags, RecordFlags):
+    containers: str = flags.string("change only these containers (wildcards allowed)", default="*", short="c")
+    limits: str = flags.string("resource limits, such as cpu=200m,memory=512Mi")
+    requests: str = flags.string("resource requests, such as cpu=100m,memory=256Mi")
+
+
+@declare(
+    "set resources",
+    SetResourcesOptions,
+    usage="(-f FILENAME | TYPE NAME) ([--limits=LIMITS & --requests=REQUESTS]",
+    examples="mk8s set resources deployment/web --limits=cpu=200m,memory=512Mi",
+)
 async def set_resources(session: Session, options: SetResourcesOptions) -> int:
     """Merge ``--limits`` and ``--requests`` into the selected containers' resources."""
     wanted = {"limits": _canonical(options.limits), "requests": _canonical(options.requests)}
@@ -336,6 +384,11 @@ async def set_resources(session: Session, options: SetResourcesOptions) -> int:
     return await _update(session, options, options.words, outcome, change, error_prefix=error_prefix)
 
 
+class SetServiceAccountOptions(SetFlags, RecordFlags):
+    """The command has no flags of its own."""
+
+
+@declare("set serviceaccount", SetServiceAccountOptions, usage="(-f FILENAME | TYPE NAME) SERVICE_ACCOUNT")
 async def set_service_account(session: Session, options: SetServiceAccountOptions) -> int:
     *targets, account = options.words or [""]
     if not account or (not targets and not manifests.given(options)):
@@ -349,6 +402,11 @@ async def set_service_account(session: Session, options: SetServiceAccountOption
     )
 
 
+class SetSelectorOptions(SetFlags, RecordFlags, ResourceVersionFlags):
+    """The command has no flags of its own."""
+
+
+@declare("set selector", SetSelectorOptions, usage="(-f FILENAME | TYPE NAME) EXPRESSIONS")
 async def set_selector(session: Session, options: SetSelectorOptions) -> int:
     """Replace the selector of Services. Unlike the other subcommands, this also writes one that does not change."""
     if not options.words:
@@ -375,9 +433,19 @@ async def set_selector(session: Session, options: SetSelectorOptions) -> int:
     return failures.report()
 
 
+class SetSubjectOptions(SetFlags, SubjectFlags):
+    """The command has no flags of its own."""
+
+
+@declare(
+    "set subject",
+    SetSubjectOptions,
+    usage="(-f FILENAME | TYPE NAME) [--user=username] [--group=groupname] "
+    "[--serviceaccount=namespace:serviceaccountname]",
+)
 async def set_subject(session: Session, options: SetSubjectOptions) -> int:
     """Add users, groups and service accounts to role bindings."""
-    for names in (options.user, options.group, options.serviceaccount):
+    for names in (options.users, options.group, options.serviceaccount):
         names[:] = sorted(set(names))
     wanted = subjects(options)
     if not wanted:

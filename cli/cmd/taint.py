@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import json_merge
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    AllFlags,
+    FieldManagerFlags,
+    SelectorFlags,
+    ValidateFlags,
+    WriteFlags,
+    field_manager_flag,
+)
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import TaintOptions
-
 
 _NO_KEY = (
     "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an "
@@ -44,6 +48,20 @@ def _taints(words: list[str]) -> tuple[list[Object], list[Object]]:
     return added, removed
 
 
+class TaintOptions(SelectorFlags, AllFlags, ValidateFlags, FieldManagerFlags, WriteFlags):
+    field_manager: str = field_manager_flag("kubectl-taint")
+    overwrite: bool = flags.boolean("replace an existing taint that has the same key and effect")
+
+
+@declare(
+    "taint",
+    TaintOptions,
+    usage="NODE NAME KEY_1=VAL_1:TAINT_EFFECT_1 ... KEY_N=VAL_N:TAINT_EFFECT_N",
+    examples="""
+    mk8s taint nodes node-1 dedicated=us:NoSchedule
+    mk8s taint nodes node-1 dedicated-
+    """,
+)
 async def taint(session: Session, options: TaintOptions) -> int:
     """Add and remove taints on the selected nodes."""
     writer.check(options)

@@ -3,25 +3,29 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.quantity import Quantity
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import AllNamespacesFlags, FieldSelectorFlags, NoHeadersFlags, SelectorFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient import ApiError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import TopNodeOptions, TopPodOptions
-    from minik8s.cli.options.shared import TopFlags
-
-
 Usage = dict[str, Quantity]
 _RESOURCES = ("cpu", "memory")
 _LINE = "________"
+
+
+class TopFlags(SelectorFlags, NoHeadersFlags):
+    sort_by: str = flags.string("sort by cpu or memory, highest first")
+    use_protocol_buffers: bool = flags.boolean(
+        "accepted for compatibility; metrics are always fetched as JSON", default=True
+    )
 
 
 class _ObjectUsage(NamedTuple):
@@ -35,6 +39,11 @@ class _ObjectUsage(NamedTuple):
         return str(self.metrics["metadata"]["name"])
 
 
+class TopNodeOptions(TopFlags):
+    show_capacity: bool = flags.boolean("compute percentages from node capacity instead of allocatable resources")
+
+
+@declare("top node", TopNodeOptions, usage="[NAME | -l label]")
 async def nodes(session: Session, options: TopNodeOptions) -> int:
     """Print each node's usage, also as a share of what is allocatable or of its capacity."""
     metrics = await _fetch_metrics(session, options, "nodes", None)
@@ -55,6 +64,12 @@ async def nodes(session: Session, options: TopNodeOptions) -> int:
     return 0
 
 
+class TopPodOptions(TopFlags, FieldSelectorFlags, AllNamespacesFlags):
+    containers: bool = flags.boolean("show one row per container")
+    sum: bool = flags.boolean("add a row with the totals")
+
+
+@declare("top pod", TopPodOptions, usage="[NAME | -l label]")
 async def pods(session: Session, options: TopPodOptions) -> int:
     """Print the usage of each pod, or with ``--containers`` of each container."""
     namespace = None if options.all_namespaces else session.namespace
@@ -90,7 +105,7 @@ async def _fetch_metrics(session: Session, options: TopFlags, plural: str, names
     if options.sort_by not in ("", *_RESOURCES):
         raise CliError("--sort-by accepts only cpu or memory")
     client = session.client.resource("metrics.k8s.io/v1beta1", plural)
-    fields = OptionalFlags(options).field_selector
+    fields = FieldSelectorFlags.of(options).field_selector
     if len(options.words) > 1:
         raise UsageError(f"{plural.removesuffix('s')} [NAME | -l label]")
     if options.words and (options.selector or fields):

@@ -13,16 +13,17 @@ import signal
 import sys
 import time
 from collections.abc import AsyncIterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery.meta import Object, get_condition
-from minik8s.cli.cmd.apply import apply_object
-from minik8s.cli.flags import OptionalFlags, flags_of, parse
+from minik8s.cli import flags
+from minik8s.cli.cmd.apply import ApplyOptions, apply_object
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import FilenameFlags, GlobalOptions, OutputFlags
 from minik8s.cli.printers import printing, timeline
 from minik8s.cli.resource import builder
 from minik8s.cli.resource.crashloops import crash_loop
 from minik8s.cli.resource.readiness import has_failed, is_ready
-from minik8s.cli.table import deploy
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session, pretty_json
 from minik8s.componentbase.tracing import otlp
@@ -31,16 +32,6 @@ from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.util import optional, wait
 from minik8s.util.formats.printable import printable
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import (
-        ApplyOptions,
-        TraceListOptions,
-        TraceOnOptions,
-        TraceOptions,
-        TraceShowOptions,
-    )
-    from minik8s.cli.options.shared import GlobalOptions
 
 _ROOT = "/debug/tracing"
 #: A trace is complete once it has had no new span for this long. The proxy pauses up to a second between two syncs.
@@ -51,6 +42,20 @@ _SETTLE_SECONDS = 10.0
 _HOLD_SECONDS = 3.0
 #: How often the session is renewed. The API server ends it a minute after the last renewal.
 _RENEW_SECONDS = 15.0
+
+
+class ExportFlags(GlobalOptions):
+    otlp_endpoint: str = flags.string("export the spans to this OTLP collector, such as http://localhost:4318")
+    otlp_protocol: str = flags.string(
+        "http/protobuf or grpc (default: $OTEL_EXPORTER_OTLP_PROTOCOL, else http/protobuf)"
+    )
+
+
+class TimelineFlags(OutputFlags, ExportFlags):
+    all: bool = flags.boolean(
+        "show every span with its attributes, including reads and reconciles that changed nothing"
+    )
+    output: str = flags.string("json prints the spans instead of the timeline", short="o")
 
 
 async def _call(session: Session, method: str, path: str = "", body: Any = None) -> Object:
@@ -70,14 +75,14 @@ async def _call(session: Session, method: str, path: str = "", body: Any = None)
 def _check(options: GlobalOptions, *, words: int = 0) -> None:
     if len(options.words) > words:
         raise UsageError(f"unexpected argument {options.words[words]!r}")
-    flags = OptionalFlags(options)
-    if flags.output not in ("", "json"):
+    export = ExportFlags.of(options)
+    if OutputFlags.of(options).output not in ("", "json"):
         raise UsageError("the only output format is json")
     try:
-        otlp.check(flags.otlp_endpoint, flags.otlp_protocol)
+        otlp.check(export.otlp_endpoint, export.otlp_protocol)
     except ValueError as error:
         raise UsageError(str(error)) from None
-    exports = flags.otlp_endpoint or otlp.is_configured()
+    exports = export.otlp_endpoint or otlp.is_configured()
     if exports and (failure := optional.install_extra("otlp")):
         raise CliError(failure)
 
@@ -126,8 +131,7 @@ class _TracedApply:
 
     async def apply(self, items: list[builder.Info], summary: str) -> None:
         """Apply the objects as ``mk8s apply`` does with its default flags, inside the trace's root span."""
-        flags = next(command.flags for command in deploy.ADVANCED if command.name == "apply")
-        defaults: Any = parse(flags_of(flags or ""), [])
+        defaults = ApplyOptions()
         try:
             with Span(self, "mk8s apply", summary, apply_object, trace_id=self.trace_id):
                 for item in items:
@@ -271,6 +275,20 @@ def _cause_of_failure(obj: Object) -> str:
     return "failed"
 
 
+class TraceOptions(TimelineFlags, FilenameFlags):
+    timeout: float = flags.duration("how long to wait for the objects to be ready (0: no limit)", default="60s")
+
+
+@declare(
+    "trace",
+    TraceOptions,
+    usage="(-f FILENAME | -k DIRECTORY)",
+    examples="""
+    mk8s trace -f web.yaml
+    mk8s trace -f web.yaml -o json
+    mk8s trace -f web.yaml --otlp-endpoint http://localhost:4318
+    """,
+)
 async def trace(session: Session, options: TraceOptions) -> int:
     """Apply manifests with tracing on, wait until they are ready, and print the trace."""
     _check(options)
@@ -331,7 +349,7 @@ async def _fetch(session: Session, trace_id: str) -> Object:
     raise CliError(f"the API server no longer has trace {trace_id}: it has restarted, or newer traces have evicted it")
 
 
-def _print(trace_document: Object, options: TraceOptions | TraceShowOptions) -> None:
+def _print(trace_document: Object, options: TraceOptions | TimelineFlags) -> None:
     if options.output:
         print(pretty_json(trace_document, sort=False), flush=True)
         return
@@ -340,7 +358,7 @@ def _print(trace_document: Object, options: TraceOptions | TraceShowOptions) -> 
     print("\n".join(timeline.render(trace_document, width=width, everything=options.all, colour=colour)), flush=True)
 
 
-async def _exporter(session: Session, options: TraceOptions | TraceShowOptions) -> otlp.Exporter | None:
+async def _exporter(session: Session, options: TraceOptions | TimelineFlags) -> otlp.Exporter | None:
     """Return the exporter that the flag asks for. ``mk8s trace -f`` also follows the environment, unless the API server
     would export the same spans.
     """
@@ -385,6 +403,13 @@ def _describe(status: Object) -> str:
     return printable(f"tracing is {state}")
 
 
+class TraceOnOptions(ExportFlags):
+    sampling_rate_per_million: int = flags.integer("also trace this many of a million other requests")
+
+
+@declare(
+    "trace on", TraceOnOptions, examples="mk8s trace on && kubectl scale deployment/web --replicas 5 && mk8s trace show"
+)
 async def on(session: Session, options: TraceOnOptions) -> int:
     """Switch tracing on until it is switched off."""
     _check(options)
@@ -400,6 +425,7 @@ async def on(session: Session, options: TraceOnOptions) -> int:
     return 0
 
 
+@declare("trace off", GlobalOptions)
 async def off(session: Session, options: GlobalOptions) -> int:
     """Switch tracing off."""
     _check(options)
@@ -407,6 +433,11 @@ async def off(session: Session, options: GlobalOptions) -> int:
     return 0
 
 
+class TraceListOptions(OutputFlags):
+    output: str = flags.string("json prints the list as JSON", short="o")
+
+
+@declare("trace ls", TraceListOptions)
 async def ls(session: Session, options: TraceListOptions) -> int:
     """Print the recent traces, newest first."""
     _check(options)
@@ -431,7 +462,8 @@ async def ls(session: Session, options: TraceListOptions) -> int:
     return 0
 
 
-async def show(session: Session, options: TraceShowOptions) -> int:
+@declare("trace show", TimelineFlags, usage="[ID]")
+async def show(session: Session, options: TimelineFlags) -> int:
     """Print the trace whose ID begins with the argument, or the newest one."""
     _check(options, words=1)
     prefix = "".join(options.words).lower()

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, pretty_json
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import VersionOptions
 
 
 def client_version() -> str:
@@ -22,6 +22,12 @@ def client_version() -> str:
         return "(not installed)"
 
 
+class VersionOptions(GlobalOptions):
+    client: bool = flags.boolean("show only the version of mk8s")
+    output: str = flags.string("output format: json or yaml", short="o")
+
+
+@declare("version", VersionOptions)
 async def version(session: Session, options: VersionOptions) -> int:
     if options.output not in ("", "json", "yaml"):
         raise CliError("--output must be 'yaml' or 'json'")

@@ -6,19 +6,26 @@ import contextlib
 import re
 import time
 from collections.abc import AsyncIterator
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.jsonpath import IndexOutOfBounds, JSONPath, JSONPathError, show
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import (
+    AllFlags,
+    AllNamespacesFlags,
+    FieldSelectorFlags,
+    FilenameFlags,
+    LocalFlags,
+    PrintFlags,
+    SelectorFlags,
+)
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, watching, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import WaitOptions
 
 
 class WaitCondition:
@@ -64,6 +71,26 @@ class WaitCondition:
         return True
 
 
+class WaitOptions(
+    FilenameFlags, SelectorFlags, FieldSelectorFlags, AllNamespacesFlags, AllFlags, PrintFlags, LocalFlags
+):
+    for_: list[str] = flags.string_array(
+        "condition=NAME[=VALUE], jsonpath='{...}'[=VALUE], create or delete; repeat it to wait for all"
+    )
+    timeout: float = flags.duration("how long to wait (0: check once)", default="30s")
+
+
+@declare(
+    "wait",
+    WaitOptions,
+    usage="(-f FILENAME | TYPE/NAME | TYPE [(-l label | --all)]) "
+    "--for=create|delete|condition=NAME|jsonpath='{}'[=value]",
+    examples="""
+    mk8s wait --for=condition=Ready pod/web-0
+    mk8s wait --for=delete pod -l app=web --timeout=60s
+    mk8s wait --for=jsonpath='{.status.phase}'=Running pod/web-0
+    """,
+)
 async def wait(session: Session, options: WaitOptions) -> int:
     """Wait until each selected object satisfies every ``--for``. With ``--timeout=0``, check only once."""
     goals = [WaitCondition(text) for text in options.for_ or [""]]

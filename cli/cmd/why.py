@@ -9,11 +9,14 @@ import asyncio
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
 from minik8s.cli.cmd import advice
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import AllNamespacesFlags, FilenameFlags, SelectorFlags
 from minik8s.cli.localcluster import componentstates
 from minik8s.cli.resource import builder, manifests
 from minik8s.cli.util.errors import CliError, Failures, UsageError
@@ -22,9 +25,6 @@ from minik8s.diagnosis import Diagnosis, Ref, Survey, Url, diagnose, survey, tra
 from minik8s.diagnosis.walk import diagnose_components
 from minik8s.kubeclient.rest import ApiError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import WhyOptions
-
 _ResultT = TypeVar("_ResultT", bound=Diagnosis | Survey)
 
 #: With ``--exit-code``, for a finding. Lower codes mean that the question could not be answered.
@@ -32,6 +32,28 @@ _EXIT_FINDING = 3
 _COMPONENT = "component/"
 
 
+class WhyOptions(FilenameFlags, SelectorFlags, AllNamespacesFlags):
+    exit_code: bool = flags.boolean("exit with code 3 if anything is wrong")
+    from_: str = flags.string("follow a request from this pod or workload, given as [NAMESPACE/]TYPE/NAME")
+    request: bool = flags.boolean("also send one GET to the application, at the end of the request's path")
+    output: str = flags.string("format: json (default: text)", short="o")
+
+
+@declare(
+    "why",
+    WhyOptions,
+    usage="[TYPE/NAME ... | TYPE [NAME ...] | URL | -f FILENAME]",
+    examples="""
+    mk8s why                                     # everything that is wrong in the namespace
+    mk8s why -A --exit-code                      # in the cluster, for CI
+    mk8s why pod/web-0
+    mk8s why http://shop.example/cart            # one request, hop by hop
+    mk8s why service/web --from pod/client
+    mk8s why service/web -o json
+    mk8s why deployments                         # each Deployment in the namespace
+    mk8s why -f shop.yaml
+    """,
+)
 @concurrent
 async def why(session: Session, options: WhyOptions) -> int:
     """Print the answer to the question. Without ``--exit-code``, the exit code is 0 whatever is found."""
@@ -125,9 +147,8 @@ def _names_one_object(words: list[str]) -> bool:
 
 async def _diagnose_objects(session: Session, options: WhyOptions, stopped: componentstates.States) -> int:
     """Print the diagnosis of each selected object, and return the exit code."""
-    options.all = True  # "why pods" means all of them
     failures = Failures()
-    selected = await builder.select(session, options, options.words, failures=failures)
+    selected = await builder.select(session, options, options.words, failures=failures, bare_type=True)
     is_type = len(options.words) == 1 and "/" not in options.words[0]
     results = []
     for number, item in enumerate(selected):

@@ -10,24 +10,38 @@ import socket
 import sys
 import threading
 import webbrowser
-from typing import TYPE_CHECKING
 
 import uvicorn
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
 from minik8s.cli.dashboard import libraries
 from minik8s.cli.dashboard.forwarding import PUBLISHED_PORT
 from minik8s.cli.dashboard.gateway import Gateway
 from minik8s.cli.dashboard.guard import Guard
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.componentbase.serving import connection
 from minik8s.kubeclient.rest import ApiError
 from minik8s.net import socketerror
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import DashboardOptions
+
+class DashboardOptions(GlobalOptions):
+    open: bool = flags.boolean("start a browser; with --open=false, only print the address", default=True)
+    port: int = flags.integer("port to listen on, at 127.0.0.1 (0: any free port)", short="p")
 
 
+@declare(
+    "dashboard",
+    DashboardOptions,
+    examples="""
+    mk8s dashboard
+    mk8s dashboard --as jane -n shop             # what this user would see
+    mk8s dashboard --kubeconfig FILE             # another cluster
+    mk8s dashboard --open=false --port 8002      # on a server, for ssh -L 8002:127.0.0.1:8002
+    """,
+)
 @concurrent
 async def dashboard(session: Session, options: DashboardOptions) -> int:
     """Serve the dashboard on a loopback port until SIGINT or SIGTERM."""

@@ -2,15 +2,9 @@
 
 import asyncio
 from collections.abc import AsyncGenerator
-from typing import TYPE_CHECKING, cast
 
 from minik8s.cli.cmd import drain as command
-from minik8s.cli.flags import flags_of, parse
-from minik8s.cli.table import COMMANDS
 from minik8s.cli.util.session import Session
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import DrainOptions
 
 
 async def drain(session: Session, node: str, force: bool, delete_emptydir_data: bool) -> AsyncGenerator[bytes, None]:
@@ -18,7 +12,8 @@ async def drain(session: Session, node: str, force: bool, delete_emptydir_data: 
 
     Closing the generator stops the drain, and leaves the node cordoned.
     """
-    options = cast("DrainOptions", parse(flags_of(COMMANDS["drain"].flags or ""), ["--ignore-daemonsets"]))
+    options = command.DrainOptions()
+    options.ignore_daemonsets = True
     options.words = [node]
     options.force = force
     options.delete_emptydir_data = delete_emptydir_data

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import hashlib
 import json
 import shlex
@@ -10,27 +9,37 @@ import shutil
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare_local
 from minik8s.cli.local import faultflags
-from minik8s.cli.util.arguments import parser_for
+from minik8s.cli.local.faultflags import FaultFlags
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import disk, home
 from minik8s.util.host import statefile, system
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import EnvtestOptions
-
 
 _HEADER = "#!/bin/sh\n# Written by mk8s envtest.\n"
 _PYTHON = (sys.executable, "-P", "-m")
 
 
-def main(argv: list[str]) -> int:
+class EnvtestOptions(FaultFlags):
+    controllers: bool = flags.boolean("also run the controller manager and the scheduler")
+    node: bool = flags.boolean("also run a node, so that pods run; implies --controllers")
+    bin_dir: Path | None = flags.optional(Path, "where to write them (default: below $MK8S_HOME/.envtest)")
+    faults: faultflags.Seed | None = faultflags.seed_flag("the suite's watches")
+    fault_kinds: list[str] | None = faultflags.kinds_flag("watch")
+
+
+@declare_local(
+    "envtest",
+    EnvtestOptions,
+    "Write the programs that controller-runtime's envtest starts, and print their directory.\n\n"
+    'Example: KUBEBUILDER_ASSETS="$(mk8s envtest)" go test ./...',
+    flag_error_code=2,
+)
+def main(options: EnvtestOptions) -> int:
     """Write the scripts for the mode that the flags select, and print their directory."""
-    parser = parser_for("envtest", {"bin_dir": Path, "faults": _seed, **faultflags.READERS})
-    options: EnvtestOptions = parser.parse_args(argv)
-    faultflags.check(parser, options)
+    faultflags.check(options)
     mode = "controllers" if options.controllers else "apiserver"
     if options.node:
         mode = "node"
@@ -44,8 +53,8 @@ def main(argv: list[str]) -> int:
     try:
         directory = (options.bin_dir or home.root() / ".envtest" / name).absolute()
         log = directory / "faults.log"
-        flags = shlex.join(faultflags.without_seed(argv))
-        launcher = [*_PYTHON, "minik8s.cli.envtest.faults", settings, flags, str(log)] if settings else []
+        repeat = shlex.join(faultflags.without_seed(options.argv))
+        launcher = [*_PYTHON, "minik8s.cli.envtest.faults", settings, repeat, str(log)] if settings else []
         write(directory, mode, launcher)
     except (ClusterError, OSError) as error:
         print(f"error: {disk.explain(error)}", file=sys.stderr)
@@ -56,15 +65,9 @@ def main(argv: list[str]) -> int:
     return 0
 
 
-def _seed(text: str) -> int:
-    if not (text.isascii() and text.isdigit()):
-        raise argparse.ArgumentTypeError(f"the seed must be a whole number, not {text!r}")
-    return int(text)
-
-
 def _fault_settings(options: EnvtestOptions) -> str:
     """Return the JSON that configures the API server's faults. Without a seed, each start draws one."""
-    seed = {} if options.faults is True else {"seed": str(options.faults)}
+    seed = {} if options.faults == "random" else {"seed": str(options.faults)}
     rates = faultflags.rates(options, faultflags.WATCH_KINDS)
     return json.dumps({**seed, "rates": rates, "spare": faultflags.spared(options)})
 

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import AllNamespacesFlags, FieldSelectorFlags, NoHeadersFlags, PrintFlags, SelectorFlags
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder
 from minik8s.cli.util.discovery import ApiResource
@@ -18,9 +21,6 @@ from minik8s.kubeclient.config.kubeconfig import ConfigError
 from minik8s.kubeclient.federation import GROUP, load_member_config, members
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.transport.wire import TransportError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import FederationGetOptions
 
 _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 #: Added to each object in JSON, YAML and template output.
@@ -35,6 +35,23 @@ class _Response(NamedTuple):
     document: Object
 
 
+class FederationGetOptions(SelectorFlags, FieldSelectorFlags, AllNamespacesFlags, PrintFlags, NoHeadersFlags):
+    clusters: list[str] = flags.string_slice("ask only these members", short="C")
+    label_columns: list[str] = flags.string_slice("add a column for each of these labels", short="L")
+    show_labels: bool = flags.boolean("add a column with all labels")
+    timeout: float = flags.duration("how long to wait for a member's first response (0: no limit)", default="5s")
+
+
+@declare(
+    "federation get",
+    FederationGetOptions,
+    usage="TYPE[.VERSION][.GROUP][/NAME] [NAME...] [-l label]",
+    examples="""
+    mk8s federation get pods -o wide
+    mk8s federation get deployments,services -A -l app=web
+    mk8s federation get nodes -C east,west
+    """,
+)
 @concurrent
 async def get(session: Session, options: FederationGetOptions) -> int:
     """Print objects from every member. Return 1 if a member gave no answer, or a named object is in none."""

@@ -9,11 +9,13 @@ import re
 import shlex
 import sys
 import time
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
 from minik8s.cli.federation import access, adopt, bindings, install, local
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, concurrent, one_name
 from minik8s.cli.util.terminal import escaped
@@ -34,10 +36,24 @@ from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.util import wait
 from minik8s.util.errors import error_text
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import FederationJoinOptions, FederationUnjoinOptions
+
+class FederationJoinOptions(GlobalOptions):
+    adopt: str = flags.string("ID of a hub that is gone: take over its copies in the member, and remove its account")
+    cluster_context: str = flags.string("the member's context in its kubeconfig (default: the current one)")
+    cluster_kubeconfig: str = flags.string("kubeconfig with an administrator of the member; it is not stored")
+    timeout: float = flags.duration("how long to wait for the member to be Ready (0: no limit)", default="60s")
 
 
+@declare(
+    "federation join",
+    FederationJoinOptions,
+    usage="NAME",
+    examples="""
+    mk8s up && mk8s up --name east && mk8s federation join east
+    mk8s federation join prod --cluster-kubeconfig ~/.kube/config --cluster-context prod
+    mk8s federation join east --cluster-name hub     # if the hub is not the cluster 'default'
+    """,
+)
 async def join(session: Session, options: FederationJoinOptions) -> int:
     """Register a member with the hub, or refresh its address and token, and wait until it is Ready."""
     return await _join(session, options)
@@ -229,6 +245,12 @@ async def _await_ready(session: Session, name: str, home: Home | None, deadline:
     raise CliError(f"cluster/{name} is registered, but not Ready: {reason}")
 
 
+class FederationUnjoinOptions(GlobalOptions):
+    force: bool = flags.boolean("remove the member even if that stops workloads, or it cannot be cleaned up")
+    timeout: float = flags.duration("how long to wait for the move and the clean-up (0: no limit)", default="60s")
+
+
+@declare("federation unjoin", FederationUnjoinOptions, usage="NAME")
 async def unjoin(session: Session, options: FederationUnjoinOptions) -> int:
     """Remove a member. Wait until the add-on has moved its workloads, and deleted its copies and the hub's access."""
     name = one_name(options)

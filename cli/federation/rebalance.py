@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
 from minik8s.cli.federation import bindings
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.resource import builder
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session
@@ -15,12 +17,19 @@ from minik8s.cli.util.terminal import escaped
 from minik8s.kubeclient.federation import API_VERSION, members
 from minik8s.util import wait
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import FederationRebalanceOptions
-
 _TRIGGER = "rescheduleTriggeredAt"
 
 
+class FederationRebalanceOptions(GlobalOptions):
+    timeout: float = flags.duration("how long to wait for the add-on's decision (0: no limit)", default="60s")
+
+
+@declare(
+    "federation rebalance",
+    FederationRebalanceOptions,
+    usage="(TYPE NAME... | TYPE/NAME...)",
+    examples="mk8s federation rebalance statefulset/db         # moved replicas start on other volumes: no data is copied",
+)
 async def rebalance(session: Session, options: FederationRebalanceOptions) -> int:
     """Place the named workloads as their policies now say, even if that takes replicas from their volumes."""
     _, named = await builder.parse_names(session, options.words)

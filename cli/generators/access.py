@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import CreateFlags, PrintFlags, SubjectFlags
 from minik8s.cli.generators import labels_of, new_object
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, writer
@@ -14,18 +16,6 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, one_name, require
 from minik8s.kubeclient.rest import ApiError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import (
-        CreateClusterRoleBindingOptions,
-        CreateClusterRoleOptions,
-        CreateRoleBindingOptions,
-        CreateRoleOptions,
-        CreateServiceAccountOptions,
-        CreateTokenOptions,
-    )
-    from minik8s.cli.options.shared import RuleFlags, SubjectFlags
-
-
 _RBAC = "rbac.authorization.k8s.io"
 _VERBS = {
     "get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "use", "bind", "escalate",
@@ -33,11 +23,29 @@ _VERBS = {
 }  # fmt: skip
 
 
+class RuleFlags(CreateFlags):
+    """The flags that describe an RBAC policy rule."""
+
+    resource: list[str] = flags.string_slice("resources to allow, such as pods or deployments.apps/scale")
+    resource_name: list[str] = flags.string_array("allow only the object with this name; may be repeated")
+    verb: list[str] = flags.string_slice("verbs to allow, such as get,list")
+
+
+@declare("create serviceaccount", CreateFlags, usage="NAME")
 @creates("serviceaccount:")
-def service_account(options: CreateServiceAccountOptions) -> Object:
+def service_account(options: CreateFlags) -> Object:
     return new_object("v1", "ServiceAccount", one_name(options))
 
 
+class CreateTokenOptions(PrintFlags):
+    audience: list[str] = flags.string_array("intended audience of the token; may be repeated")
+    bound_object_kind: str = flags.string("bind the token's lifetime to an object of this kind: Pod, Secret or Node")
+    bound_object_name: str = flags.string("name of the bound object")
+    bound_object_uid: str = flags.string("UID of the bound object")
+    duration: float = flags.duration("requested lifetime of the token (0: the server's default)")
+
+
+@declare("create token", CreateTokenOptions, usage="SERVICE_ACCOUNT_NAME")
 async def token(session: Session, options: CreateTokenOptions) -> int:
     """Request a token for a service account, and print it."""
     name = one_name(options)
@@ -102,8 +110,13 @@ def _check_verbs(options: RuleFlags) -> None:
             print(f"Warning: '{verb}' is not a standard resource verb", file=sys.stderr)
 
 
+@declare(
+    "create role",
+    RuleFlags,
+    usage="NAME --verb=verb --resource=resource.group/subresource [--resource-name=resourcename]",
+)
 @creates("")
-async def role(session: Session, options: CreateRoleOptions) -> Object:
+async def role(session: Session, options: RuleFlags) -> Object:
     name = one_name(options)
     _check_verbs(options)
     if not options.resource:
@@ -111,6 +124,16 @@ async def role(session: Session, options: CreateRoleOptions) -> Object:
     return {**new_object(f"{_RBAC}/v1", "Role", name), "rules": await _rules(session, options)}
 
 
+class CreateClusterRoleOptions(RuleFlags):
+    aggregation_rule: str = flags.string("aggregate the ClusterRoles that have these labels")
+    non_resource_url: list[str] = flags.string_slice("URL paths to allow, such as /healthz")
+
+
+@declare(
+    "create clusterrole",
+    CreateClusterRoleOptions,
+    usage="NAME --verb=verb --resource=resource.group [--resource-name=resourcename]",
+)
 @creates("")
 async def cluster_role(session: Session, options: CreateClusterRoleOptions) -> Object:
     manifest = new_object(f"{_RBAC}/v1", "ClusterRole", one_name(options))
@@ -133,7 +156,7 @@ async def cluster_role(session: Session, options: CreateClusterRoleOptions) -> O
 def subjects(options: SubjectFlags) -> list[Object]:
     """Build RBAC subjects from ``--user``, ``--group`` and ``--serviceaccount``."""
     entries: list[Object] = []
-    for kind, names in (("User", options.user), ("Group", options.group)):
+    for kind, names in (("User", options.users), ("Group", options.group)):
         entries += [{"kind": kind, "apiGroup": _RBAC, "name": name} for name in names]
     for text in options.serviceaccount:
         namespace, colon, name = text.partition(":")
@@ -152,6 +175,17 @@ def _binding(options: SubjectFlags, kind: str, role_kind: str, role_name: str) -
     return binding
 
 
+class CreateRoleBindingOptions(CreateFlags, SubjectFlags):
+    clusterrole: str = flags.string("ClusterRole to grant")
+    role: str = flags.string("Role to grant")
+
+
+@declare(
+    "create rolebinding",
+    CreateRoleBindingOptions,
+    usage="NAME --clusterrole=NAME|--role=NAME [--user=username] [--group=groupname] "
+    "[--serviceaccount=namespace:serviceaccountname]",
+)
 @creates("rolebinding:")
 def role_binding(options: CreateRoleBindingOptions) -> Object:
     one_name(options)
@@ -161,6 +195,16 @@ def role_binding(options: CreateRoleBindingOptions) -> Object:
     return _binding(options, "RoleBinding", role_kind, options.clusterrole or options.role)
 
 
+class CreateClusterRoleBindingOptions(CreateFlags, SubjectFlags):
+    clusterrole: str = flags.string("ClusterRole to grant")
+
+
+@declare(
+    "create clusterrolebinding",
+    CreateClusterRoleBindingOptions,
+    usage="NAME --clusterrole=NAME [--user=username] [--group=groupname] "
+    "[--serviceaccount=namespace:serviceaccountname]",
+)
 @creates("clusterrolebinding:")
 def cluster_role_binding(options: CreateClusterRoleBindingOptions) -> Object:
     require(options, "clusterrole")

@@ -8,33 +8,31 @@ import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import quantity, selectors
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import CreateFlags, GlobalOptions, HashFlags
 from minik8s.cli.generators import int_or_string, new_object
 from minik8s.cli.resource.creation import creates
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import one_name
 from minik8s.util.formats import reader
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import (
-        CreateConfigMapOptions,
-        CreateNamespaceOptions,
-        CreatePodDisruptionBudgetOptions,
-        CreatePriorityClassOptions,
-        CreateQuotaOptions,
-        CreateSecretDockerRegistryOptions,
-        CreateSecretGenericOptions,
-        CreateSecretTlsOptions,
-    )
-    from minik8s.cli.options.shared import FromFileFlags, GlobalOptions
+
+class FromFileFlags(CreateFlags, HashFlags):
+    from_file: list[str] = flags.string_slice("[KEY=]PATH of a file, or a directory whose files become keys")
 
 
+class DataFlags(FromFileFlags):
+    from_env_file: list[str] = flags.string_slice("read KEY=VALUE lines from this file")
+    from_literal: list[str] = flags.string_array("an entry as KEY=VALUE; may be repeated")
+
+
+@declare("create namespace", CreateFlags, usage="NAME")
 @creates("")
-def namespace(options: CreateNamespaceOptions) -> Object:
+def namespace(options: CreateFlags) -> Object:
     return {**new_object("v1", "Namespace", one_name(options)), "spec": {}, "status": {}}
 
 
@@ -61,8 +59,8 @@ def _data(options: FromFileFlags) -> dict[str, bytes]:
 
 def _entries(options: FromFileFlags) -> Iterator[tuple[str, bytes, str]]:
     """Yield each key and value that the flags give, with the prefix for its errors: an env file's name and line."""
-    literals = OptionalFlags(options).from_literal
-    env_files = OptionalFlags(options).from_env_file
+    literals = DataFlags.of(options).from_literal
+    env_files = DataFlags.of(options).from_env_file
     if env_files and (options.from_file or literals):
         raise CliError("from-env-file cannot be combined with from-file or from-literal")
     for source in options.from_file:
@@ -106,8 +104,9 @@ def _read(path: str) -> bytes:
         raise CliError(f"error reading {error}") from None
 
 
+@declare("create configmap", DataFlags, usage="NAME [--from-file=[key=]source] [--from-literal=key1=value1]")
 @creates("configmap:")
-def config_map(options: CreateConfigMapOptions) -> Object:
+def config_map(options: DataFlags) -> Object:
     manifest = new_object("v1", "ConfigMap", one_name(options))
     text = {}
     binary = {}
@@ -126,11 +125,26 @@ def _secret(options: GlobalOptions, type_: str, data: dict[str, bytes]) -> Objec
     return {**manifest, "type": type_} if type_ else manifest
 
 
+class CreateSecretGenericOptions(DataFlags):
+    type: str = flags.string("type of the secret")
+
+
+@declare(
+    "create secret generic",
+    CreateSecretGenericOptions,
+    usage="NAME [--type=string] [--from-file=[key=]source] [--from-literal=key1=value1]",
+)
 @creates("secret")
 def generic_secret(options: CreateSecretGenericOptions) -> Object:
     return _secret(options, options.type, _data(options))
 
 
+class CreateSecretTlsOptions(CreateFlags, HashFlags):
+    cert: str = flags.string("path of the certificate")
+    key: str = flags.string("path of the private key")
+
+
+@declare("create secret tls", CreateSecretTlsOptions, usage="NAME --cert=path/to/cert/file --key=path/to/key/file")
 @creates("secret")
 def tls_secret(options: CreateSecretTlsOptions) -> Object:
     if not (options.cert and options.key):
@@ -158,6 +172,19 @@ def _check_key_pair(certificate: bytes, key: bytes) -> None:
         raise CliError("tls: private key does not match public key")
 
 
+class CreateSecretDockerRegistryOptions(FromFileFlags):
+    from_file: list[str] = flags.string_slice("[KEY=]PATH of a Docker config file, instead of the --docker-* flags")
+    docker_email: str = flags.string("email address of the registry account")
+    docker_password: str = flags.string("password of the registry account")
+    docker_server: str = flags.string("address of the registry", default="https://index.docker.io/v1/")
+    docker_username: str = flags.string("user name of the registry account")
+
+
+@declare(
+    "create secret docker-registry",
+    CreateSecretDockerRegistryOptions,
+    usage="NAME --docker-username=user --docker-password=password --docker-email=email",
+)
 @creates("secret")
 def docker_secret(options: CreateSecretDockerRegistryOptions) -> Object:
     """Build a ``dockerconfigjson`` Secret from a file, or from one registry's credentials."""
@@ -177,6 +204,12 @@ def docker_secret(options: CreateSecretDockerRegistryOptions) -> Object:
     return _secret(options, "kubernetes.io/dockerconfigjson", {".dockerconfigjson": text.encode()})
 
 
+class CreateQuotaOptions(CreateFlags):
+    hard: str = flags.string("resource limits, such as cpu=1,pods=5")
+    scopes: str = flags.string("count only objects in these scopes, such as BestEffort")
+
+
+@declare("create quota", CreateQuotaOptions, usage="NAME [--hard=key1=value1,key2=value2] [--scopes=Scope1,Scope2]")
 @creates("quota:")
 def quota(options: CreateQuotaOptions) -> Object:
     hard: dict[str, str] = {}
@@ -193,6 +226,14 @@ def quota(options: CreateQuotaOptions) -> Object:
     return {**new_object("v1", "ResourceQuota", one_name(options)), "spec": spec, "status": {}}
 
 
+class CreatePriorityClassOptions(CreateFlags):
+    description: str = flags.string("note on when to use this class")
+    global_default: bool = flags.boolean("use this class for pods that name none")
+    preemption_policy: str = flags.string("PreemptLowerPriority or Never", default="PreemptLowerPriority")
+    value: int = flags.integer("the priority; pods with higher values are scheduled first")
+
+
+@declare("create priorityclass", CreatePriorityClassOptions, usage="NAME --value=VALUE --global-default=BOOL")
 @creates("priorityclass:")
 def priority_class(options: CreatePriorityClassOptions) -> Object:
     manifest = {**new_object("scheduling.k8s.io/v1", "PriorityClass", one_name(options)), "value": options.value}
@@ -203,6 +244,15 @@ def priority_class(options: CreatePriorityClassOptions) -> Object:
     return {**manifest, "preemptionPolicy": options.preemption_policy}
 
 
+class CreatePodDisruptionBudgetOptions(CreateFlags):
+    max_unavailable: str = flags.string("number or percentage of pods that may be unavailable")
+    min_available: str = flags.string("number or percentage of pods that must stay available")
+    selector: str = flags.string("label selector for the pods to protect")
+
+
+@declare(
+    "create poddisruptionbudget", CreatePodDisruptionBudgetOptions, usage="NAME --selector=SELECTOR --min-available=N"
+)
 @creates("poddisruptionbudgets:")
 def disruption_budget(options: CreatePodDisruptionBudgetOptions) -> Object:
     name = one_name(options)

@@ -3,29 +3,25 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.flags import OptionalFlags, key_values
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import CreateFlags
+from minik8s.cli.flags import key_values
 from minik8s.cli.generators import int_or_string, new_object
 from minik8s.cli.resource.creation import creates
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import one_name, require
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import (
-        CreateIngressOptions,
-        CreateServiceClusterIPOptions,
-        CreateServiceExternalNameOptions,
-        CreateServiceLoadBalancerOptions,
-        CreateServiceNodePortOptions,
-    )
-    from minik8s.cli.options.shared import ServicePortFlags
-
-
 _RULE = re.compile(
     r"(?P<host>[^/]*)/(?P<path>[^=]*)=(?P<service>[^:,]+):(?P<port>[^,]+)(?P<tls>,tls(?:=(?P<secret>.+))?)?"
 )
+
+
+class ServicePortFlags(CreateFlags):
+    tcp: list[str] = flags.string_slice("TCP ports as PORT or PORT:TARGET")
 
 
 def service_port(text: str) -> Object:
@@ -43,28 +39,44 @@ def _service(options: ServicePortFlags, type_: str, **more: Any) -> Object:
     if not ports and type_ != "ExternalName" and more.get("clusterIP") != "None":
         raise CliError("at least one tcp port specifier must be provided")
     for port in ports:
-        if node_port := OptionalFlags(options).node_port:
+        if node_port := CreateServiceNodePortOptions.of(options).node_port:
             port["nodePort"] = node_port
     address = {"clusterIP": more.pop("clusterIP")} if more.get("clusterIP") else {}
     spec = {**_omit_empty(ports=ports), "selector": {"app": name}, **address, "type": type_, **more}
     return {**new_object("v1", "Service", name, labels={"app": name}), "spec": spec, "status": {"loadBalancer": {}}}
 
 
+class CreateServiceClusterIPOptions(ServicePortFlags):
+    clusterip: str = flags.string("cluster IP to request, or None for a headless Service")
+
+
+@declare("create service clusterip", CreateServiceClusterIPOptions, usage="NAME [--tcp=port:targetPort]")
 @creates("ClusterIP service:")
 def clusterip(options: CreateServiceClusterIPOptions) -> Object:
     return _service(options, "ClusterIP", **_omit_empty(clusterIP=options.clusterip))
 
 
+class CreateServiceNodePortOptions(ServicePortFlags):
+    node_port: int = flags.integer("node port to request (0: any free port)")
+
+
+@declare("create service nodeport", CreateServiceNodePortOptions, usage="NAME [--tcp=port:targetPort]")
 @creates("NodePort service:")
 def nodeport(options: CreateServiceNodePortOptions) -> Object:
     return _service(options, "NodePort")
 
 
+@declare("create service loadbalancer", ServicePortFlags, usage="NAME [--tcp=port:targetPort]")
 @creates("LoadBalancer service:")
-def loadbalancer(options: CreateServiceLoadBalancerOptions) -> Object:
+def loadbalancer(options: ServicePortFlags) -> Object:
     return _service(options, "LoadBalancer")
 
 
+class CreateServiceExternalNameOptions(ServicePortFlags):
+    external_name: str = flags.string("DNS name that the Service resolves to")
+
+
+@declare("create service externalname", CreateServiceExternalNameOptions, usage="NAME [--tcp=port:targetPort]")
 @creates("ExternalName service:")
 def externalname(options: CreateServiceExternalNameOptions) -> Object:
     require(options, "external-name")
@@ -75,6 +87,21 @@ def _backend(name: str, port: str) -> Object:
     return {"service": {"name": name, "port": {"number": int(port)} if port.isdigit() else {"name": port}}}
 
 
+class CreateIngressOptions(CreateFlags):
+    annotation: list[str] = flags.string_array("annotation as KEY=VALUE; may be repeated")
+    class_: str = flags.string("name of the IngressClass")
+    default_backend: str = flags.string("SERVICE:PORT for requests that match no rule")
+    rule: list[str] = flags.string_array(
+        "host/path=service:port[,tls[=secret]]; a path that ends in * matches as a prefix"
+    )
+
+
+@declare(
+    "create ingress",
+    CreateIngressOptions,
+    usage="NAME --rule=host/path=service:port[,tls[=secret]]",
+    examples='mk8s create ingress shop --rule="shop.local/*=web:80"',
+)
 @creates("ingress:")
 def ingress(options: CreateIngressOptions) -> Object:
     """Build an Ingress from ``--rule``, ``--default-backend``, ``--class`` and ``--annotation``."""

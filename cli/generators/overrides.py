@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import orjson
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import CliError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.shared import OverrideFlags
+
+class OverrideFlags(GlobalOptions):
+    override_type: str = flags.string("how to apply --overrides: merge, strategic or json", default="merge")
+    overrides: str = flags.string("JSON to merge into the generated object")
 
 
 def apply_overrides(options: OverrideFlags, manifest: Object) -> Object:

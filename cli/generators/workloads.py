@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import CreateFlags, GlobalOptions
 from minik8s.cli.generators import new_object
 from minik8s.cli.resource.creation import creates
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, one_name, require
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import CreateCronJobOptions, CreateDeploymentOptions, CreateJobOptions
-    from minik8s.cli.options.shared import GlobalOptions
 
 
 def command_of(options: GlobalOptions) -> list[str]:
@@ -21,6 +19,21 @@ def command_of(options: GlobalOptions) -> list[str]:
     return [] if options.before_dash is None else options.words[options.before_dash :]
 
 
+class CreateDeploymentOptions(CreateFlags):
+    image: list[str] = flags.string_slice("image of a container; repeat for several")
+    port: int = flags.integer("container port to declare", default=-1)
+    replicas: int = flags.integer("number of pods", default=1, short="r")
+
+
+@declare(
+    "create deployment",
+    CreateDeploymentOptions,
+    usage="NAME --image=image -- [COMMAND] [args...]",
+    examples="""
+    mk8s create deployment web --image=nginx --replicas=3 --port=80
+    mk8s create deployment busy --image=busybox -- sleep 1000
+    """,
+)
 @creates("deployment:")
 def deployment(options: CreateDeploymentOptions) -> Object:
     """Build a Deployment with one container for each ``--image``."""
@@ -61,6 +74,12 @@ def _job_template(name: str, image: str, command: list[str], restart: str) -> Ob
     return {"template": {"metadata": {}, "spec": spec}}
 
 
+class CreateJobOptions(CreateFlags):
+    from_: str = flags.string("copy the Job from this cronjob/NAME")
+    image: str = flags.string("image of the container")
+
+
+@declare("create job", CreateJobOptions, usage="NAME --image=image [--from=cronjob/name] -- [COMMAND] [args...]")
 @creates("job:")
 async def job(session: Session, options: CreateJobOptions) -> Object:
     """Build a Job that runs ``--image``, or one from the template of the CronJob in ``--from``."""
@@ -95,6 +114,15 @@ async def job(session: Session, options: CreateJobOptions) -> Object:
     return {**manifest, "spec": template["spec"], "status": {}}
 
 
+class CreateCronJobOptions(CreateFlags):
+    image: str = flags.string("image of the container")
+    restart: str = flags.string("restart policy of the pods: OnFailure or Never")
+    schedule: str = flags.string("schedule in five-field cron syntax")
+
+
+@declare(
+    "create cronjob", CreateCronJobOptions, usage="NAME --image=image --schedule='0/5 * * * ?' -- [COMMAND] [args...]"
+)
 @creates("cronjob:")
 def cron_job(options: CreateCronJobOptions) -> Object:
     require(options, "image", "schedule")

@@ -41,9 +41,11 @@ def run(_: Options) -> list[str]:
     if inputs["install_only"] not in ("", "false"):
         return []
     registry = start_registry(inputs) if inputs["registry"] == "true" else ""
-    name = inputs["cluster_name"] or "chart-testing"
-    files = {"config": inputs["config"], "kubeconfig": inputs["kubeconfig"]}
-    options = Options(name=name, image=inputs["node_image"], provider="", retain=False, **files)
+    options = commands.CreateClusterOptions()
+    options.name = inputs["cluster_name"] or "chart-testing"
+    options.image = inputs["node_image"]
+    options.config = inputs["config"]
+    options.kubeconfig = inputs["kubeconfig"]
     commands.create_cluster(options, registry)
     if registry:  # KEP-1755
         create = [*commands.MK8S, "create", "configmap", "local-registry-hosting", "--namespace=kube-public"]

@@ -8,6 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from minik8s.cli import flags
 from minik8s.cli.cmd.version import client_version
 from minik8s.cli.flags import Options
 from minik8s.cli.kind import contexts
@@ -33,7 +34,30 @@ MK8S = (sys.executable, "-P", "-m", "minik8s.cli")
 _HEADER = b"#!/bin/sh\n# This is minik8s. Written by mk8s kind install.\n"
 
 
-def create_cluster(options: Options, registry: str = "") -> list[str]:
+class KindFlags(Options):
+    """The flags of every command."""
+
+    quiet: bool = flags.boolean("write nothing to standard error", short="q")
+    verbosity: int = flags.integer("accepted for compatibility", short="v")
+
+
+class NameFlags(KindFlags):
+    name: str = flags.string("the cluster (default: $KIND_CLUSTER_NAME, or kind)", short="n")
+
+
+class KubeconfigFlags(KindFlags):
+    kubeconfig: str = flags.string("the file to change (default: $KUBECONFIG, or ~/.kube/config)")
+
+
+class CreateClusterOptions(NameFlags, KubeconfigFlags):
+    config: str = flags.string("the cluster file, or - for standard input")
+    image: str = flags.string("run upstream's control plane of the version in this node image's tag")
+    provider: str = flags.string("supervisor or compose, as for mk8s up")
+    retain: bool = flags.boolean("keep a cluster that fails to start, for export logs")
+    wait: float = flags.duration("accepted for compatibility; the command always waits until the nodes are Ready")
+
+
+def create_cluster(options: CreateClusterOptions, registry: str = "") -> list[str]:
     from minik8s.cluster.operations.lifecycle.kind import KindCluster  # only this command needs pydantic
 
     cluster = KindCluster(options.config, _name(options, default=""), options.image, os.environ.get(PINNED, ""))
@@ -46,12 +70,20 @@ def create_cluster(options: Options, registry: str = "") -> list[str]:
     return []
 
 
-def delete_cluster(options: Options) -> list[str]:
+class DeleteClusterOptions(NameFlags, KubeconfigFlags):
+    """The command has no flags of its own."""
+
+
+def delete_cluster(options: DeleteClusterOptions) -> list[str]:
     _delete(_name(options), options.kubeconfig)
     return []
 
 
-def delete_clusters(options: Options) -> list[str]:
+class DeleteClustersOptions(KubeconfigFlags):
+    all: bool = flags.boolean("every cluster that this command created", short="A")
+
+
+def delete_clusters(options: DeleteClustersOptions) -> list[str]:
     if not options.all and not options.words:
         raise ClusterError("no cluster names provided")
     for name in _clusters() if options.all else options.words:
@@ -76,7 +108,11 @@ def get_clusters(_: Options) -> list[str]:
     return names
 
 
-def get_nodes(options: Options) -> list[str]:
+class GetNodesOptions(NameFlags):
+    all_clusters: bool = flags.boolean("the nodes of every cluster", short="A")
+
+
+def get_nodes(options: GetNodesOptions) -> list[str]:
     homes = [home for name, home in _clusters().items() if options.all_clusters or name == _name(options)]
     if not homes:
         scope = "for any cluster" if options.all_clusters else f'found for cluster "{_name(options)}"'
@@ -84,16 +120,28 @@ def get_nodes(options: Options) -> list[str]:
     return [node for home in homes for node in provider_of(home).spec.node_names]
 
 
-def get_kubeconfig(options: Options) -> list[str]:
+class GetKubeconfigOptions(NameFlags):
+    internal: bool = flags.boolean("use the address at which nodes and pods reach the API server")
+
+
+def get_kubeconfig(options: GetKubeconfigOptions) -> list[str]:
     return [yamlwriter.dump(contexts.render(_name(options), selected_home(options), internal=options.internal))]
 
 
-def export_kubeconfig(options: Options) -> list[str]:
+class ExportKubeconfigOptions(GetKubeconfigOptions, KubeconfigFlags):
+    """The command has no flags of its own."""
+
+
+def export_kubeconfig(options: ExportKubeconfigOptions) -> list[str]:
     contexts.export(_name(options), selected_home(options), options.kubeconfig, internal=options.internal)
     return []
 
 
-def load_images(options: Options) -> list[str]:
+class LoadOptions(NameFlags):
+    nodes: list[str] = flags.string_slice("must name all nodes, since they share their images")
+
+
+def load_images(options: LoadOptions) -> list[str]:
     home = _home_with_nodes(options)
     for image in dict.fromkeys(options.words):
         # A project often has a directory with its image's name, which is not to be read as an OCI layout.
@@ -102,7 +150,7 @@ def load_images(options: Options) -> list[str]:
     return []
 
 
-def load_archives(options: Options) -> list[str]:
+def load_archives(options: LoadOptions) -> list[str]:
     home = _home_with_nodes(options)
     for path in options.words:
         with open(path, "rb") as archive:  # it may be a pipe that only this process has
@@ -111,7 +159,7 @@ def load_archives(options: Options) -> list[str]:
     return []
 
 
-def export_logs(options: Options) -> list[str]:
+def export_logs(options: NameFlags) -> list[str]:
     provider = provider_of(selected_home(options))
     directory = options.words[0] if options.words else tempfile.mkdtemp()
     marker = Path(directory, "kind-version.txt")
@@ -135,7 +183,14 @@ def export_logs(options: Options) -> list[str]:
     return [directory]
 
 
-def build_node_image(options: Options) -> list[str]:
+class BuildOptions(KindFlags):
+    image: str = flags.string("the name by which create cluster --image selects the release", "kindest/node:latest")
+    type: str = flags.string("release; other sources are refused")
+    base_image: str = flags.string("accepted for compatibility")
+    arch: str = flags.string("accepted for compatibility")
+
+
+def build_node_image(options: BuildOptions) -> list[str]:
     """Succeed for a release: ``create`` needs only to know which one an image stands for."""
     source = options.words[0] if options.words else ""
     if options.type not in ("", "release") or os.path.exists(source) or not _KUBERNETES_RELEASE.fullmatch(source):
@@ -156,7 +211,7 @@ def kind_version() -> str:
     return os.environ.get(PINNED, "").removeprefix("v") or KIND_VERSION
 
 
-def version(options: Options) -> list[str]:
+def version(options: KindFlags) -> list[str]:
     return [kind_version() if options.quiet else _long_version()]
 
 
@@ -164,7 +219,14 @@ def _long_version() -> str:
     return f"kind v{kind_version()} minik8s-{client_version().removeprefix('v')} {releases.target()}"
 
 
-def install(options: Options) -> list[str]:
+class InstallOptions(KindFlags):
+    file_name: str = flags.string(
+        "the name of the file, such as the one that a Makefile would download kind to", "kind"
+    )
+    release: str = flags.string("the release of kind that the command reports, such as v0.23.0")
+
+
+def install(options: InstallOptions) -> list[str]:
     directory = Path(options.words[0] if options.words else root() / ".kind").absolute()
     write_program(directory, options.file_name, options.release)
     return [str(directory)]
@@ -192,7 +254,7 @@ def is_kind_release(text: str) -> bool:
     return bool(_KIND_RELEASE.fullmatch(text))
 
 
-def _name(options: Options, default: str = "kind") -> str:
+def _name(options: NameFlags, default: str = "kind") -> str:
     return str(options.name or os.environ.get("KIND_CLUSTER_NAME") or default)
 
 
@@ -210,13 +272,13 @@ def _clusters() -> dict[str, Home]:
     return homes
 
 
-def selected_home(options: Options) -> Home:
+def selected_home(options: NameFlags) -> Home:
     if home := _clusters().get(_name(options)):
         return home
     raise ClusterError(f'no nodes found for cluster "{_name(options)}"; see: kind get clusters')
 
 
-def _home_with_nodes(options: Options) -> Home:
+def _home_with_nodes(options: LoadOptions) -> Home:
     home = selected_home(options)
     if named := [node for node in options.nodes if node]:
         nodes = provider_of(home).spec.node_names

@@ -5,9 +5,11 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Iterator
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from minik8s.cli.flags import FlagError, Options, flags_of, parse
+from minik8s.cli import flags
+from minik8s.cli.command import declare_local
+from minik8s.cli.flags import Flag, FlagError, Options, accepted_flags, declared_flags, parse
 from minik8s.cli.kind import action, commands
 from minik8s.cli.local.lifecycle import interrupt
 from minik8s.cluster import ClusterError
@@ -18,63 +20,59 @@ from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 class Command(NamedTuple):
     """``run`` returns the lines for standard output. In ``arguments``, ``[A]`` is optional and ``A...`` repeats."""
 
-    run: Callable[[Options], list[str]]
+    run: Callable[[Any], list[str]]
     summary: str
-    flags: str = ""
+    options_type: type[commands.KindFlags] = commands.KindFlags
     arguments: str = ""
 
 
-GLOBAL = """\
-  -h, --help=false: show this help
-  -q, --quiet=false: write nothing to standard error
-  -v, --verbosity=0: accepted for compatibility
-"""
-VERSION = "  --version=false: print the version of kind's command line\n"
-NAME = "  -n, --name='': the cluster (default: $KIND_CLUSTER_NAME, or kind)\n"
-KUBECONFIG = "  --kubeconfig='': the file to change (default: $KUBECONFIG, or ~/.kube/config)\n"
-INTERNAL = "  --internal=false: use the address at which nodes and pods reach the API server\n"
-NODES = "  --nodes=[,]: must name all nodes, since they share their images\n"
-ALL = "  -A, --all=false: every cluster that this command created\n"
-ALL_CLUSTERS = "  -A, --all-clusters=false: the nodes of every cluster\n"
-CREATE = """\
-  --config='': the cluster file, or - for standard input
-  --image='': run upstream's control plane of the version in this node image's tag
-  --provider='': supervisor or compose, as for mk8s up
-  --retain=false: keep a cluster that fails to start, for export logs
-  --wait=0s: accepted for compatibility; the command always waits until the nodes are Ready
-"""
-BUILD = """\
-  --image='kindest/node:latest': the name by which create cluster --image selects the release
-  --type='': release; other sources are refused
-  --base-image='': accepted for compatibility
-  --arch='': accepted for compatibility
-"""
-INSTALL = """\
-  --file-name='kind': the name of the file, such as the one that a Makefile would download kind to
-  --release='': the release of kind that the command reports, such as v0.23.0
-"""
+class _AnyCommand(
+    commands.CreateClusterOptions,
+    commands.DeleteClustersOptions,
+    commands.GetNodesOptions,
+    commands.ExportKubeconfigOptions,
+    commands.LoadOptions,
+    commands.BuildOptions,
+    commands.InstallOptions,
+):
+    """The flags of all commands, which tell a flag's value from a command's name."""
+
+    version: bool = flags.boolean("print the version of kind's command line")
+
+
 COMMANDS = {
-    "build node-image": Command(commands.build_node_image, "Accept a release, and build nothing", BUILD, "[RELEASE]"),
-    "create cluster": Command(commands.create_cluster, "Create a cluster", NAME + KUBECONFIG + CREATE),
-    "delete cluster": Command(commands.delete_cluster, "Delete a cluster, if it exists", NAME + KUBECONFIG),
-    "delete clusters": Command(commands.delete_clusters, "Delete several clusters", ALL + KUBECONFIG, "[NAME...]"),
+    "build node-image": Command(
+        commands.build_node_image, "Accept a release, and build nothing", commands.BuildOptions, "[RELEASE]"
+    ),
+    "create cluster": Command(commands.create_cluster, "Create a cluster", commands.CreateClusterOptions),
+    "delete cluster": Command(commands.delete_cluster, "Delete a cluster, if it exists", commands.DeleteClusterOptions),
+    "delete clusters": Command(
+        commands.delete_clusters, "Delete several clusters", commands.DeleteClustersOptions, "[NAME...]"
+    ),
     "get clusters": Command(commands.get_clusters, "List the clusters that this command created"),
-    "get nodes": Command(commands.get_nodes, "List a cluster's nodes", NAME + ALL_CLUSTERS),
-    "get kubeconfig": Command(commands.get_kubeconfig, "Print a cluster's kubeconfig", NAME + INTERNAL),
-    "load docker-image": Command(commands.load_images, "Load images from Docker or Podman", NAME + NODES, "IMAGE..."),
-    "load image-archive": Command(commands.load_archives, "Load images from archives", NAME + NODES, "FILE..."),
-    "export kubeconfig": Command(commands.export_kubeconfig, "Set kubectl's context", NAME + KUBECONFIG + INTERNAL),
-    "export logs": Command(commands.export_logs, "Save the logs of components and pods", NAME, "[DIRECTORY]"),
+    "get nodes": Command(commands.get_nodes, "List a cluster's nodes", commands.GetNodesOptions),
+    "get kubeconfig": Command(commands.get_kubeconfig, "Print a cluster's kubeconfig", commands.GetKubeconfigOptions),
+    "load docker-image": Command(
+        commands.load_images, "Load images from Docker or Podman", commands.LoadOptions, "IMAGE..."
+    ),
+    "load image-archive": Command(commands.load_archives, "Load images from archives", commands.LoadOptions, "FILE..."),
+    "export kubeconfig": Command(commands.export_kubeconfig, "Set kubectl's context", commands.ExportKubeconfigOptions),
+    "export logs": Command(
+        commands.export_logs, "Save the logs of components and pods", commands.NameFlags, "[DIRECTORY]"
+    ),
     "version": Command(commands.version, "Print the versions of kind's command line and of minik8s"),
-    "install": Command(commands.install, "Write this command as kind, and print its directory", INSTALL, "[DIRECTORY]"),
+    "install": Command(
+        commands.install, "Write this command as kind, and print its directory", commands.InstallOptions, "[DIRECTORY]"
+    ),
     "action": Command(action.run, "Run the GitHub action, with its inputs as JSON in $INPUTS"),
 }
 
 
-def main(argv: list[str]) -> int:
+@declare_local("kind", Options, "Run a command line of kind, or install a kind that does.", parses_flags=False)
+def main(invocation: Options) -> int:
     """Run ``mk8s kind``."""
     try:
-        options = _parse(argv)
+        options = _parse(invocation.argv)
     except FlagError as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
@@ -96,9 +94,9 @@ def main(argv: list[str]) -> int:
     return 0
 
 
-def _parse(argv: list[str]) -> Options:
+def _parse(argv: list[str]) -> commands.KindFlags:
     """Find the command, whose flags may come before its name, and parse its flags and arguments."""
-    options = parse(flags_of(GLOBAL + VERSION + "".join(command.flags for command in COMMANDS.values())), argv)
+    options: commands.KindFlags = parse(_AnyCommand, argv)
     words = options.words
     if words[:1] == ["help"]:
         return _parse([*words[1:], "--help"])
@@ -108,7 +106,7 @@ def _parse(argv: list[str]) -> Options:
             raise FlagError(f'unknown command "{" ".join(words)}" for minik8s\'s "kind"; it has {", ".join(COMMANDS)}')
         return options
     command = COMMANDS[name]
-    options = parse(flags_of(GLOBAL + command.flags), argv)
+    options = parse(command.options_type, argv)
     options.command = name
     del options.words[: len(name.split())]
     has_too_few = command.arguments.endswith("...") and not options.words
@@ -118,14 +116,21 @@ def _parse(argv: list[str]) -> Options:
     return options
 
 
+def _flag_lines(declared: list[Flag]) -> str:
+    return "".join(f"  {flag.spellings}={flag.shown_default}: {flag.help}\n" for flag in declared)
+
+
 def _help(name: str) -> str:
+    shared = _flag_lines(accepted_flags(commands.KindFlags))
     if command := COMMANDS.get(name):
         usage = f"mk8s kind {name} [flags] {command.arguments}".rstrip()
-        return f"{command.summary}.\n\nOptions:\n{command.flags}{GLOBAL}\nUsage:\n  {usage}\n"
+        own = _flag_lines(declared_flags(command.options_type, beyond=commands.KindFlags))
+        return f"{command.summary}.\n\nOptions:\n{own}{shared}\nUsage:\n  {usage}\n"
+    version = _flag_lines([vars(_AnyCommand)["version"]])
     rows = "".join(f"  {name:<20}{command.summary}\n" for name, command in COMMANDS.items())
     return (
         "This is minik8s, with kind's command line. See docs/user/kind.md.\n\n"
-        f"Commands:\n{rows}\nOptions:\n{GLOBAL}{VERSION}\nUsage:\n  mk8s kind COMMAND [flags]\n"
+        f"Commands:\n{rows}\nOptions:\n{shared}{version}\nUsage:\n  mk8s kind COMMAND [flags]\n"
     )
 
 

@@ -13,17 +13,16 @@ from __future__ import annotations
 import os
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.kustomize.filenames import NAMES
 from minik8s.cli.printers.printing import dump_yaml
 from minik8s.cli.util.errors import CliError, write_error
 from minik8s.cli.util.session import Session
 from minik8s.util.formats import reader
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import KustomizeOptions
 
 
 def is_kustomization(path: str) -> bool:
@@ -60,6 +59,11 @@ def build(folder: str) -> list[Object]:
     return builder.build(folder)
 
 
+class KustomizeOptions(GlobalOptions):
+    output: str = flags.string("write to this file, or to one file per object in this directory", short="o")
+
+
+@declare("kustomize", KustomizeOptions, usage="DIR", examples="mk8s kustomize overlays/dev")
 async def kustomize(session: Session, options: KustomizeOptions) -> int:
     """Build a kustomization, and print it or write it to the file or directory in ``--output``."""
     from minik8s.cli.kustomize import external

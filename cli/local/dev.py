@@ -14,20 +14,36 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from minik8s.checkout import ROOT
+from minik8s.cli import flags
+from minik8s.cli.command import declare
 from minik8s.cli.local.sourcefiles import SourceFiles, packages_of
 from minik8s.cli.local.targets import named_components, running_cluster
+from minik8s.cli.localcluster.lookup import ClusterNameFlags
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster.providers.interface import Foreground
 from minik8s.cluster.providers.registry import provider_of
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import DevOptions
     from minik8s.cli.util.session import Session
 
 _POLL_SECONDS = 0.2
 _MAX_PORT = 65535
 
 
+class DevOptions(ClusterNameFlags):
+    watch: bool = flags.boolean("restart it whenever a source file is saved", short="w")
+    debug_port: int = flags.integer("let an editor attach with debugpy on this port (default: breakpoints stop in pdb)")
+
+
+@declare(
+    "dev",
+    DevOptions,
+    usage="COMPONENT",
+    examples="""
+    mk8s dev scheduler --watch                   # Ctrl-C hands it back
+    mk8s dev kubelet-node-1 --debug-port 5678
+    """,
+)
 async def dev(session: Session, options: DevOptions) -> int:
     """Run the component until a signal arrives. Return 1 if it exits before that, unless ``--watch`` is given."""
     if len(options.words) > 1:

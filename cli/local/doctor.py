@@ -6,10 +6,11 @@ import os
 import shlex
 import sys
 import textwrap
-from typing import TYPE_CHECKING
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare_local
+from minik8s.cli.flags import Options
 from minik8s.cli.local import clusterprobe, setup, sudo
-from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.firewall import openings
@@ -28,13 +29,22 @@ from minik8s.util.host import programs, system
 from minik8s.util.linux import xtables
 from minik8s.util.linux.privileges import has_root
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import DoctorOptions
+
+class DoctorOptions(Options):
+    runtime: str | None = flags.choice(("native", "docker", "containerd"), "the runtime to check (default: native)")
+    container_runtime_endpoint: str = flags.string("as for mk8s up", placeholder="SOCKET")
+    strict: bool = flags.boolean("exit with 1 for warnings, too")
+    fix: bool = flags.boolean("show the commands that set this machine up, ask, and run them through one sudo")
+    apparmor_profile: bool = flags.boolean("print a profile that allows user namespaces (Ubuntu 24.04)")
 
 
-def main(argv: list[str]) -> int:
+@declare_local(
+    "doctor",
+    DoctorOptions,
+    "Check which cluster features this machine supports, and print the command that fixes each problem.",
+)
+def main(options: DoctorOptions) -> int:
     """Print the host checks. Return 1 if ``up`` would refuse, a cluster is broken, or ``--strict`` has warnings."""
-    options: DoctorOptions = parser_for("doctor").parse_args(argv)
     if options.apparmor_profile:
         print(remedies.apparmor_profile(), end="")
         return 0

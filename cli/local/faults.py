@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
 from minik8s.cli.local import sudo
 from minik8s.cli.local.targets import named_components, running_cluster
+from minik8s.cli.localcluster.lookup import ClusterNameFlags
 from minik8s.cli.util.errors import UsageError
 from minik8s.cluster.operations import faults
 from minik8s.cluster.providers.registry import provider_of
@@ -13,11 +16,19 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import FaultOptions, PartitionOptions
     from minik8s.cli.util.session import Session
 
 
-async def kill(session: Session, options: FaultOptions) -> int:
+@declare(
+    "kill",
+    ClusterNameFlags,
+    usage="COMPONENT ...",
+    examples="""
+    mk8s kill scheduler                          # mk8s status lists the components
+    mk8s kill etcd-1 kubelet-node-1
+    """,
+)
+async def kill(session: Session, options: ClusterNameFlags) -> int:
     """Kill the named components."""
     with running_cluster(options) as home:
         for name in named_components(home, options):
@@ -26,7 +37,8 @@ async def kill(session: Session, options: FaultOptions) -> int:
     return 0
 
 
-async def pause(session: Session, options: FaultOptions) -> int:
+@declare("pause", ClusterNameFlags, usage="COMPONENT ...", examples="mk8s pause controllers")
+async def pause(session: Session, options: ClusterNameFlags) -> int:
     """Pause the named components."""
     with running_cluster(options) as home:
         for name in named_components(home, options):
@@ -35,7 +47,16 @@ async def pause(session: Session, options: FaultOptions) -> int:
     return 0
 
 
-async def resume(session: Session, options: FaultOptions) -> int:
+@declare(
+    "resume",
+    ClusterNameFlags,
+    usage="[COMPONENT ...]",
+    examples="""
+    mk8s resume controllers
+    mk8s resume                                  # all that are paused
+    """,
+)
+async def resume(session: Session, options: ClusterNameFlags) -> int:
     """Resume the named components, or all that are paused."""
     with running_cluster(options) as home:
         names = named_components(home, options) if options.words else faults.paused(home)
@@ -46,6 +67,19 @@ async def resume(session: Session, options: FaultOptions) -> int:
     return 0
 
 
+class PartitionOptions(ClusterNameFlags):
+    heal: bool = flags.boolean("reconnect the nodes (default: all that are partitioned)")
+
+
+@declare(
+    "partition",
+    PartitionOptions,
+    usage="(NODE ... | --heal [NODE ...])",
+    examples="""
+    mk8s partition node-2
+    mk8s partition --heal node-2
+    """,
+)
 async def partition(session: Session, options: PartitionOptions) -> int:
     """Partition the named nodes. With ``--heal``, reconnect them, or all that are partitioned."""
     nodes = [word.removeprefix("node/") for word in options.words]

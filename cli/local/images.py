@@ -7,8 +7,12 @@ import shlex
 import sys
 from typing import TYPE_CHECKING
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.local import outdated
 from minik8s.cli.localcluster import lookup
+from minik8s.cli.localcluster.lookup import ClusterNameFlags
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.images import catalog
@@ -20,12 +24,14 @@ from minik8s.images.requests import Build, List, Loaded, Pull, Remove, Request, 
 from minik8s.kubeclient import ApiError, ConfigError, TransportError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ImageBuildOptions, ImageCacheOptions, ImageLoadOptions, ImageOptions
-    from minik8s.cli.options.shared import ClusterNameFlags
     from minik8s.cli.util.session import Session
 
 _PACKING_FLAGS = ("from", "to", "cmd", "entrypoint", "env", "user", "workdir", "no-ignore")
 _CLUSTER_FLAGS = ("name", "cluster-name", "kubeconfig", "context")
+
+
+class RestartFlags(ClusterNameFlags):
+    restart: bool = flags.boolean("roll out the workloads that run the old image of this name, and wait for them")
 
 
 def _home(session: Session, options: ClusterNameFlags) -> Home:
@@ -41,6 +47,20 @@ def _home(session: Session, options: ClusterNameFlags) -> Home:
     return home
 
 
+class ImageLoadOptions(RestartFlags):
+    tag: str = flags.string("name to give the image, instead of the one in the archive", short="t")
+
+
+@declare(
+    "image load",
+    ImageLoadOptions,
+    usage="(ARCHIVE | NAME | -) ...",
+    examples="""
+    mk8s image load shop:1.2                     # built by docker or podman on this machine
+    mk8s image load shop.tar.gz                  # docker save, podman save, buildx, skopeo; or an OCI layout
+    ssh builder docker save shop:1.2 | mk8s image load -
+    """,
+)
 async def load(session: Session, options: ImageLoadOptions) -> int:
     if not options.words:
         raise UsageError("an archive, a docker or podman image name, or - for standard input is required")
@@ -56,6 +76,35 @@ async def load(session: Session, options: ImageLoadOptions) -> int:
         raise CliError(str(error)) from None
 
 
+class ImageBuildOptions(RestartFlags):
+    file: str = flags.string(
+        "Dockerfile to build with docker, podman or buildah (default: none; DIR becomes one layer)", short="f"
+    )
+    build_arg: list[str] = flags.string_array("with -f: build argument as NAME=VALUE; may be repeated")
+    target: str = flags.string("with -f: stage to build")
+    tag: str = flags.string("name and tag of the new image (required)", short="t")
+    cmd: str = flags.string("default command, such as '/server --port 80'")
+    entrypoint: str = flags.string("entrypoint, which precedes the command")
+    env: list[str] = flags.string_array("environment variable as NAME=VALUE; may be repeated")
+    from_: str = flags.string("base image, of the cluster or a registry; mk8s.local/host has this machine's programs")
+    no_ignore: bool = flags.boolean("also pack what DIR/.dockerignore lists")
+    to: str = flags.string("path of the directory inside the image", default="/")
+    image_user: str = flags.string("user to run as: a UID, or a name in the image's /etc/passwd", name="user")
+    workdir: str = flags.string("working directory of the container")
+
+
+@declare(
+    "image build",
+    ImageBuildOptions,
+    usage="DIR [-- BUILDER-FLAGS]",
+    examples="""
+    mk8s image build . -f Dockerfile -t shop:1 --restart
+    mk8s image build . -f Dockerfile -t shop:1 --target test -- --no-cache
+    mk8s image build . -t shop:1 --from python:3.13-slim --to /app --cmd 'python /app/main.py'
+    mk8s image build ./out -t shop:1.2 --cmd '/server --port 80' --env MODE=test
+    mk8s image build . -t operator:1 --from mk8s.local/host --to /app --cmd 'python3 /app/main.py'
+    """,
+)
 async def build(session: Session, options: ImageBuildOptions) -> int:
     """Build an image from a Dockerfile with ``-f``, and otherwise by packing a directory."""
     own_words = options.before_dash or 1  # the directory may follow the --, too
@@ -106,13 +155,13 @@ def _packing_request(options: ImageBuildOptions, directory: str, passed_on: list
     except ValueError as error:
         raise CliError(f"cannot parse --cmd or --entrypoint: {error}") from None
     request = Build(os.path.abspath(directory), options.tag, options.from_, options.to, entrypoint, cmd, options.env)
-    return request._replace(workdir=options.workdir, user=options.user, no_ignore=options.no_ignore)
+    return request._replace(workdir=options.workdir, user=options.image_user, no_ignore=options.no_ignore)
 
 
 def _warn_of_dockerfile(directory: str, options: ImageBuildOptions) -> None:
     candidates = [os.path.normpath(os.path.join(directory, name)) for name in ("Dockerfile", "Containerfile")]
     if file := next(filter(os.path.isfile, candidates), ""):
-        cluster = [f"--{flag}={value}" for flag, value in options.typed if flag in _CLUSTER_FLAGS]
+        cluster = [f"--{flag.name}={value}" for flag, value in options.typed if flag.name in _CLUSTER_FLAGS]
         command = shlex.join(["mk8s", "image", "build", directory, "-f", file, "-t", options.tag, *cluster])
         print(f"warning: {file} is not read without -f; to build it, run: {command}", file=sys.stderr)
 
@@ -144,7 +193,10 @@ async def _settle(home: Home, options: ImageBuildOptions | ImageLoadOptions, loa
         return code
 
 
-async def others(session: Session, options: ImageOptions) -> int:
+@declare("image pull", ClusterNameFlags, usage="NAME ...")
+@declare("image ls", ClusterNameFlags)
+@declare("image rm", ClusterNameFlags, usage="NAME ...")
+async def others(session: Session, options: ClusterNameFlags) -> int:
     """Run ``image pull``, ``image ls`` or ``image rm``, depending on the command's name."""
     verb = options.command.rpartition(" ")[2]
     if verb != "ls" and not options.words:
@@ -158,7 +210,9 @@ async def others(session: Session, options: ImageOptions) -> int:
         raise CliError(str(error)) from None
 
 
-async def cache(session: Session, options: ImageCacheOptions) -> int:
+@declare("image cache", GlobalOptions)
+@declare("image prune", GlobalOptions)
+async def cache(session: Session, options: GlobalOptions) -> int:
     """Run ``image cache`` or ``image prune``, depending on the command's name."""
     if options.words:
         raise UsageError(f"{options.command} takes no arguments")

@@ -7,11 +7,15 @@ import socket
 import sys
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from functools import wraps
+from typing import Any, TypeVar
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare_local
+from minik8s.cli.flags import FlagError
 from minik8s.cli.local import joined_node
+from minik8s.cli.local.clusterflags import ListPhasesFlags, NameOptions
 from minik8s.cli.local.lifecycle import print_columns
-from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
 from minik8s.cluster.host.networking import overlaps
@@ -25,42 +29,68 @@ from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import JoinFlags, NameOptions, TokenCreateOptions, TokenDeleteOptions
-
 _TOKEN_TTL = 24 * 3600.0
 _CONTROL_PLANE_TOKEN_TTL = 2 * 3600.0
 
+_OptionsT = TypeVar("_OptionsT")
 
-def _run_reporting_errors(command: Callable[[Any], None], options: object) -> int:
-    try:
-        command(options)
-    except ClusterError as error:
-        print(f"error: {error}", file=sys.stderr)
-        return 1
-    return 0
+
+def _reporting(command: Callable[[_OptionsT], None]) -> Callable[[_OptionsT], int]:
+    """Decorate a command, so that its ClusterError is printed and becomes the exit code."""
+
+    @wraps(command)
+    def run(options: _OptionsT) -> int:
+        try:
+            command(options)
+        except ClusterError as error:
+            print(f"error: {error}", file=sys.stderr)
+            return 1
+        return 0
+
+    return run
 
 
 # -- join -------------------------------------------------------------------------------------------------------------
 
 
-def join(argv: list[str]) -> int:
-    """Run ``mk8s join``."""
-    parser = parser_for("join")
-    options: JoinFlags = parser.parse_args(argv)
+def _check(options: JoinFlags) -> None:
     if options.server and not (options.token and options.discovery_token_ca_cert_hash):
-        parser.error("--token and --discovery-token-ca-cert-hash are both required, to authenticate the cluster")
+        raise FlagError("--token and --discovery-token-ca-cert-hash are both required, to authenticate the cluster")
     if options.control_plane != bool(options.certificate_key):
-        parser.error("--control-plane and --certificate-key must be used together")
+        raise FlagError("--control-plane and --certificate-key must be used together")
     if options.dry_run and not options.server:
-        parser.error("--dry-run needs the cluster's address")
-    return _run_reporting_errors(_join, options)
+        raise FlagError("--dry-run needs the cluster's address")
 
 
-def _join(options: JoinFlags) -> None:
+class JoinFlags(ListPhasesFlags):
+    server: str | None = flags.optional_argument("ADDRESS:PORT", "address of the cluster's API server")
+    name: str = flags.string("name of the cluster (default: default)", default="default")
+    token: str | None = flags.optional(str, "bootstrap token from mk8s token create")
+    discovery_token_ca_cert_hash: list[str] = flags.string_array(
+        "expected hash of the cluster CA's public key", placeholder="sha256:HASH"
+    )
+    control_plane: bool = flags.boolean("also run the control plane, and a store member unless etcd is external")
+    certificate_key: str = flags.string("with --control-plane: decrypts the CA keys", placeholder="KEY")
+    node_name: str | None = flags.optional(str, "name of the node (default: the host name)")
+    node_label: list[str] = flags.string_array("label of the node", placeholder="KEY=VALUE")
+    node_taint: list[str] = flags.string_array(
+        "taint of the node, such as node-role.kubernetes.io/control-plane:NoSchedule", placeholder="KEY[=VALUE]:EFFECT"
+    )
+    boot: bool = flags.boolean("start the node at every system boot (systemd)")
+    timeout: float = flags.custom(flags.read_seconds, "how long to wait (default: 2m)", "2m", placeholder="DURATION")
+
+
+@declare_local(
+    "join",
+    JoinFlags,
+    "Join this machine to a cluster on another machine. Without an address, resume the node that joined earlier.",
+)
+@_reporting
+def join(options: JoinFlags) -> None:
     """Join the cluster at the given address, or resume the node that joined earlier."""
     from minik8s.cluster.operations.lifecycle import joining
 
+    _check(options)
     home = Home(options.name)
     progress = Progress()
     if options.boot:
@@ -108,12 +138,26 @@ def _control_plane(home: Home) -> Spec:
     return spec
 
 
-def create(argv: list[str]) -> int:
-    """Run ``mk8s token create``."""
-    return _run_reporting_errors(_create, parser_for("token create").parse_args(argv))
+class TokenCreateOptions(NameOptions):
+    token: str | None = flags.optional_argument(
+        "TOKEN", "the token, such as abcdef.0123456789abcdef (default: a random one)"
+    )
+    ttl: float | None = flags.optional(
+        flags.read_seconds, "token lifetime (default: 24h; 0: unlimited)", placeholder="DURATION"
+    )
+    description: str = flags.string("note on the token's purpose")
+    control_plane: bool = flags.boolean("for a control plane machine; valid for two hours by default")
+    wireguard: bool = flags.boolean(
+        "use WireGuard between all machines, also those that have joined; workers may then be behind NAT"
+    )
+    print_join_command: bool = flags.boolean("print the full mk8s join command")
 
 
-def _create(options: TokenCreateOptions) -> None:
+@declare_local(
+    "token create", TokenCreateOptions, "Create a bootstrap token, and open the cluster to joining machines."
+)
+@_reporting
+def create(options: TokenCreateOptions) -> None:
     """Create a token, after reconfiguring the cluster for the machines that may join with it."""
     from cryptography import x509
 
@@ -160,11 +204,9 @@ def _create(options: TokenCreateOptions) -> None:
         print(token)
 
 
-def list_(argv: list[str]) -> int:
-    return _run_reporting_errors(_list, parser_for("token list").parse_args(argv))
-
-
-def _list(options: NameOptions) -> None:
+@declare_local("token list", NameOptions, "List the bootstrap tokens of a cluster.")
+@_reporting
+def list_(options: NameOptions) -> None:
     from minik8s.cluster.machines import tokens
 
     home = Home(selection.cluster(options.name))
@@ -173,11 +215,15 @@ def _list(options: NameOptions) -> None:
     print_columns([["TOKEN", "TTL", "EXPIRES", "USAGES", "DESCRIPTION"], *rows])
 
 
-def delete(argv: list[str]) -> int:
-    return _run_reporting_errors(_delete, parser_for("token delete").parse_args(argv))
+class TokenDeleteOptions(NameOptions):
+    token: str = flags.argument("TOKEN", "the token, or its ID (the part before the dot)")
 
 
-def _delete(options: TokenDeleteOptions) -> None:
+@declare_local(
+    "token delete", TokenDeleteOptions, "Revoke a bootstrap token. Machines that joined with it stay in the cluster."
+)
+@_reporting
+def delete(options: TokenDeleteOptions) -> None:
     from minik8s.cluster.machines import tokens
 
     home = Home(selection.cluster(options.name))

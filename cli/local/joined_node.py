@@ -10,10 +10,9 @@ import contextlib
 import math
 import shlex
 import sys
-from typing import TYPE_CHECKING
 
-from minik8s.cli.flags import OptionalFlags
-from minik8s.cli.local import hollow, up_config
+from minik8s.cli.local import up_config
+from minik8s.cli.local.clusterflags import ClusterFlags
 from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import overlaps
@@ -26,10 +25,6 @@ from minik8s.cluster.state import failure, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import UpFlags
-
 
 #: The default wait for the node, in seconds. It is long because the control plane's machine may be booting too.
 _JOINED_TIMEOUT = 300.0
@@ -54,15 +49,14 @@ def resume(home: Home, progress: Progress, timeout: float, *, boot: bool, dry_ru
     return 0
 
 
-def up(options: UpFlags, progress: Progress) -> int:
+def up(options: ClusterFlags, progress: Progress) -> int:
     """Resume the joined node. Flags that add nodes or processes are rejected."""
     values = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
     switches = (options.filename, options.listen, options.merge_kubeconfig, up_config.upstream(options))
-    flags = OptionalFlags(options)
-    nodes = (flags.hollow_nodes, flags.container_runtime_endpoint, flags.layout, flags.kubernetes_version)
-    shapes_cluster = any(value is not None for value in (*values, *nodes, flags.subnet, flags.service_cidr))
-    wants_compose = flags.provider == "compose"
-    if hollow.given(options) or any(switches) or shapes_cluster or wants_compose:
+    nodes = (options.hollow_nodes, options.container_runtime_endpoint, options.layout, options.kubernetes_version)
+    shapes_cluster = any(value is not None for value in (*values, *nodes, options.subnet, options.service_cidr))
+    wants_compose = options.provider == "compose"
+    if options.hollow_behavior() or any(switches) or shapes_cluster or wants_compose:
         raise ClusterError(
             "this machine is a node of a cluster on another one: up resumes it, and takes only --boot, "
             "or on a control plane --config and --listen"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 import signal
 import sys
@@ -12,11 +11,13 @@ from urllib.parse import urlsplit
 
 import orjson
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare_local
 from minik8s.cli.federation import local
-from minik8s.cli.flags import OptionalFlags
-from minik8s.cli.local import hollow, joined_node, sudo, up_config
+from minik8s.cli.flags import FlagError
+from minik8s.cli.local import joined_node, sudo, up_config
+from minik8s.cli.local.clusterflags import ClusterFlags, NameOptions
 from minik8s.cli.root import run
-from minik8s.cli.util.arguments import Reader, parser_for
 from minik8s.cli.util.terminal import aligned, escaped
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
@@ -34,7 +35,6 @@ from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
 from minik8s.util.formats.sizes import megabytes
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ClusterFlags, DownOptions, StatusOptions, UpFlags
     from minik8s.cluster.operations.health.status import Status
     from minik8s.cluster.operations.lifecycle.up import Result, UpOptions
 
@@ -42,11 +42,30 @@ if TYPE_CHECKING:
 # -- up -------------------------------------------------------------------------------------------------------------
 
 
-def up(argv: list[str]) -> int:
+class UpFlags(ClusterFlags):
+    name: Any = flags.optional(str, "name of the cluster (default: default)")
+    listen: list[str] = flags.string_array(
+        "host name or address for remote access to the API server", placeholder="HOST"
+    )
+    publish_services: bool | None = flags.negatable(
+        "let Ingresses, LoadBalancer Services and NodePorts answer at every machine's own address; needs --listen"
+    )
+    boot: bool = flags.boolean("start the cluster at every system boot (systemd)")
+    merge_kubeconfig: bool = flags.boolean("also add the cluster to your own kubeconfig")
+    dry_run: bool = flags.boolean("run the checks and list the phases, without changing the cluster")
+
+
+@declare_local(
+    "up",
+    UpFlags,
+    "Create, resume or extend a cluster, and wait until it is ready.\n\n"
+    "Examples:\n"
+    "  mk8s up -f examples/01-hello.yaml\n"
+    "  mk8s up --name big --nodes 3 --etcd 3",
+)
+def up(options: UpFlags) -> int:
     """Run ``mk8s up``."""
-    parser = parser_for("up", CLUSTER_READERS)
-    options: UpFlags = parser.parse_args(argv)
-    check_cluster_flags(parser, options)
+    options.check()
     # An `up` that is terminated, or whose terminal closes, cleans up just like an interrupted one.
     signal.signal(signal.SIGTERM, interrupt)
     if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
@@ -74,28 +93,6 @@ def report(error: Exception) -> int:
     return 1
 
 
-def check_cluster_flags(parser: argparse.ArgumentParser, options: ClusterFlags) -> None:
-    """Exit with a usage error if the flags that ``up`` and ``with`` share do not fit together."""
-    has_etcd_files = options.etcd_cafile or options.etcd_certfile or options.etcd_keyfile
-    if has_etcd_files and not isinstance(options.etcd, str):
-        parser.error(
-            "--etcd-cafile, --etcd-certfile and --etcd-keyfile require --etcd to be the URL of an external etcd"
-        )
-    for manifest in options.filename:
-        is_file = manifest != "-" and "://" not in manifest
-        if is_file and not os.path.exists(manifest):
-            parser.error(f"-f {manifest}: there is no such file")
-
-
-def _parse_etcd(text: str) -> int | str:
-    if "://" not in text and not text.isdecimal():
-        raise argparse.ArgumentTypeError(f"{text!r}: expected a number, or a URL such as https://10.0.0.5:2379")
-    return text if "://" in text else int(text)
-
-
-CLUSTER_READERS: dict[str, Reader] = {"etcd": _parse_etcd, **hollow.READERS}
-
-
 def up_options(options: ClusterFlags) -> UpOptions:
     """Convert the flags of ``up`` or ``with`` to the options of :func:`cluster.operations.lifecycle.up.up`."""
     from minik8s.cluster.operations.lifecycle.up import UpOptions
@@ -107,24 +104,23 @@ def up_options(options: ClusterFlags) -> UpOptions:
         paths = {f"etcd_{kind}file": os.path.abspath(file) for kind, file in files.items() if file}
         config.external_etcd = {"etcd_servers": etcd, **paths}
         etcd = 0
-    if behavior := hollow.given(options):
+    if behavior := options.hollow_behavior():
         config.hollow = behavior
     shape = (options.nodes, etcd, options.apiservers, options.runtime, options.api_port)
-    flags = OptionalFlags(options)
     return UpOptions(
         options.name,
         *shape,
         options.timeout or None,
         config=config,
         endpoint=options.container_runtime_endpoint,
-        hollow_nodes=flags.hollow_nodes,
+        hollow_nodes=options.hollow_nodes,
         upstream=up_config.upstream(options),
-        provider=flags.provider,
-        layout=flags.layout,
-        kubernetes_version=flags.kubernetes_version,
-        subnet=flags.subnet,
-        service_cidr=flags.service_cidr,
-        dry_run=bool(flags.dry_run),
+        provider=options.provider,
+        layout=options.layout,
+        kubernetes_version=options.kubernetes_version,
+        subnet=options.subnet,
+        service_cidr=options.service_cidr,
+        dry_run=options.dry_run,
     )
 
 
@@ -215,7 +211,7 @@ def apply_and_wait(options: ClusterFlags, result: Result, progress: Progress, de
     for words in apply_arguments(options.filename):
         if code := run("apply", [*words, "--kubeconfig", str(result.home.own_kubeconfig)], uses_kuberc=False):
             return code
-    if options.wait:
+    if not options.no_wait:
         from minik8s.cli.local import readiness  # it brings the diagnosis, which loads while the pods start
 
         timeout = None if deadline is None else max(1.0, round(deadline - time.monotonic()))
@@ -262,9 +258,32 @@ def _print_next_steps(result: Result, *, merged: bool) -> None:
 # -- down -----------------------------------------------------------------------------------------------------------
 
 
-def down(argv: list[str]) -> int:
+class DownOptions(NameOptions):
+    purge: bool = flags.boolean(
+        "also delete its data, certificates and logs; any cluster but default needs --name. A joined machine first "
+        "leaves its cluster"
+    )
+    leave: bool = flags.boolean("take a joined machine out of its cluster: evict all its pods, and set its data aside")
+    keep_data: bool = flags.boolean("only stop, which is the default")
+    keep_boot: bool = flags.boolean("keep the boot unit that up --boot installed")
+    grace_period: float | None = flags.optional(
+        flags.read_seconds,
+        "the most time that pods get to stop; 0 kills them at once (default: each pod's own grace period, with "
+        "--purge 0)",
+        placeholder="DURATION",
+    )
+
+
+@declare_local(
+    "down",
+    DownOptions,
+    "Stop a cluster and undo its changes to this machine. Its data is kept. A machine that joined stays in its "
+    "cluster, and up resumes it.",
+)
+def down(options: DownOptions) -> int:
     """Run ``mk8s down``."""
-    options: DownOptions = parser_for("down", exclusive=("purge", "leave", "keep-data")).parse_args(argv)
+    if options.purge + options.leave + options.keep_data > 1:
+        raise FlagError("only one of --purge, --leave and --keep-data may be set")
     # Ignore SIGTERM: an interrupted teardown would leave the host half cleaned up.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     from minik8s.cluster.operations.lifecycle.down import down as take_down
@@ -337,9 +356,15 @@ def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
 # -- status ---------------------------------------------------------------------------------------------------------
 
 
-def status(argv: list[str]) -> int:
+class StatusOptions(NameOptions):
+    output: str | None = flags.choice(("json",), "machine-readable output format", short="o")
+
+
+@declare_local(
+    "status", StatusOptions, "Show every process and node of a cluster. The exit code is 0 only if all are healthy."
+)
+def status(options: StatusOptions) -> int:
     """Run ``mk8s status``."""
-    options: StatusOptions = parser_for("status").parse_args(argv)
     from minik8s.cluster.operations.health.status import status as collect
 
     try:

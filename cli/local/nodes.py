@@ -5,10 +5,13 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from functools import wraps
+from typing import TypeVar
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare_local
+from minik8s.cli.local.clusterflags import ListPhasesFlags, NameOptions
 from minik8s.cli.root import run
-from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import resizing
 from minik8s.cluster.operations.nodes import membership, nodecopy
@@ -19,63 +22,89 @@ from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.util.errors import error_text
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import (
-        NameOptions,
-        NodeAddOptions,
-        NodeCpOptions,
-        NodeRemoveOptions,
-        NodeShellOptions,
-    )
+_OptionsT = TypeVar("_OptionsT", bound=NameOptions)
 
 
-def add(argv: list[str]) -> int:
-    return _run_reporting_errors(_add, parser_for("node add").parse_args(argv))
+def _on_cluster(command: Callable[[Home, _OptionsT], int]) -> Callable[[_OptionsT], int]:
+    """Decorate a command, so that it gets the selected cluster, and its failure is printed."""
+
+    @wraps(command)
+    def run_reporting_errors(options: _OptionsT) -> int:
+        try:
+            return command(Home(selection.cluster(options.name)), options)
+        except (ApiError, TransportError) as error:
+            print(f"error: the API server failed ({error_text(error)}): see mk8s status", file=sys.stderr)
+            return 1
+        except ClusterError as error:
+            print(f"error: {error}", file=sys.stderr)
+            return 1
+
+    return run_reporting_errors
 
 
-def remove(argv: list[str]) -> int:
-    return _run_reporting_errors(_remove, parser_for("node remove").parse_args(argv))
+class NodeShellOptions(NameOptions):
+    node: str = flags.argument("NODE")
+    program: list[str] = flags.command_after_dash(is_required=False)
 
 
-def shell(argv: list[str]) -> int:
-    dash = argv.index("--") if "--" in argv else len(argv)
-
-    def enter(home: Home, options: NodeShellOptions) -> int:
-        return membership.enter(home, options.node.removeprefix("node/"), argv[dash + 1 :])
-
-    return _run_reporting_errors(enter, parser_for("node shell").parse_args(argv[:dash]))
-
-
-def copy(argv: list[str]) -> int:
-    return _run_reporting_errors(_copy, parser_for("node cp").parse_args(argv))
+@declare_local(
+    "node shell",
+    NodeShellOptions,
+    "Open a shell, or run COMMAND, in the network and file system of a node.",
+    usage="NODE [flags] [-- COMMAND [ARGUMENT...]]",
+)
+@_on_cluster
+def shell(home: Home, options: NodeShellOptions) -> int:
+    return membership.enter(home, options.node.removeprefix("node/"), options.program)
 
 
-def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOptions) -> int:
-    try:
-        return command(Home(selection.cluster(options.name)), options)
-    except (ApiError, TransportError) as error:
-        print(f"error: the API server failed ({error_text(error)}): see mk8s status", file=sys.stderr)
-        return 1
-    except ClusterError as error:
-        print(f"error: {error}", file=sys.stderr)
-        return 1
+class NodeAddOptions(NameOptions, ListPhasesFlags):
+    """The command has no flags of its own."""
 
 
-def _add(home: Home, options: NodeAddOptions) -> int:
+@declare_local(
+    "node add", NodeAddOptions, "Add a node on this machine to a running cluster, and wait until it is Ready."
+)
+@_on_cluster
+def add(home: Home, options: NodeAddOptions) -> int:
     can_start_it = selection.CLONE_VARIABLE not in os.environ
     for node in resizing.add(home, Progress(), dry_run=options.dry_run):
         print(f"node/{node} {'added' if can_start_it else 'declared'}")
     return 0
 
 
-def _copy(home: Home, options: NodeCpOptions) -> int:
+class NodeCpOptions(NameOptions):
+    source: str = flags.argument("SOURCE", "the file or directory; DIRECTORY/. stands for its contents")
+    destination: str = flags.argument("NODE:PATH", "the node, and the path on it")
+
+
+@declare_local(
+    "node cp",
+    NodeCpOptions,
+    "Copy a file or directory of this machine to a node, where the hostPath volumes of pods find it.",
+)
+@_on_cluster
+def copy(home: Home, options: NodeCpOptions) -> int:
     node, _, path = options.destination.partition(":")
     if not node or not path:
         raise ClusterError(f"{options.destination}: name the destination as NODE:PATH; this copies only to a node")
     return nodecopy.copy(home, options.source, node.removeprefix("node/"), path)
 
 
-def _remove(home: Home, options: NodeRemoveOptions) -> int:
+class NodeRemoveOptions(NameOptions, ListPhasesFlags):
+    node: str = flags.argument("NODE")
+    force: bool = flags.boolean("remove it even if that deletes volumes, emptyDirs or pods without a controller")
+    timeout: str = flags.string("how long to wait for the drain (default: 2m)", default="2m", placeholder="DURATION")
+
+
+@declare_local(
+    "node remove",
+    NodeRemoveOptions,
+    "Drain a node, remove it from the running cluster, and delete its data from this machine. Given a node of a "
+    "lost machine, remove that machine, with its store members and its other nodes.",
+)
+@_on_cluster
+def remove(home: Home, options: NodeRemoveOptions) -> int:
     node = options.node.removeprefix("node/")
 
     def drain() -> None:

@@ -5,13 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.resource import manifests
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.operatorcheck import CheckError, command
 from minik8s.util.formats.printable import printable
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import OperatorCheckOptions
     from minik8s.cli.util.session import Session
 
 _EXIT_NOT_CHECKED = 2
@@ -19,6 +21,46 @@ _EXIT_NOT_CHECKED = 2
 _CLUSTER_FLAGS = ("kubeconfig", "context", "cluster", "cluster-name", "server")
 
 
+class OperatorCheckOptions(GlobalOptions):
+    setup: list[str] = flags.string_array(
+        "manifests or a kustomization to apply before the operator starts; may be repeated"
+    )
+    apply: list[str] = flags.string_array(
+        "the samples, which are created, changed field by field, and deleted; may be repeated"
+    )
+    steps: str = flags.string("file with the steps to take instead, after the samples are created")
+    deployment: str = flags.string("the setup's Deployment that is the operator (default: the one with a role binding)")
+    accept: str = flags.string("file with the identities of findings that do not fail the check")
+    budget: float = flags.duration("how long the check may take", default="5m")
+    resume: str = flags.string("an earlier report of --json; explore only the fault points that have not passed there")
+    settle: float = flags.duration(
+        "how long nothing must change until the operator counts as done with a step", default="5s"
+    )
+    timeout: float = flags.duration("how long the operator gets to recover from a fault", default="70s")
+    jobs: int = flags.integer("runs at a time (default: three for each CPU)")
+    seed: int = flags.integer(
+        "decides the order of the fault points, and which writes fail with 500 and which with 503"
+    )
+    only: list[str] = flags.string_array(
+        "check only this fault point, as a report names it, or none with 'undisturbed'; may be repeated"
+    )
+    host_network: bool = flags.boolean("let COMMAND use this machine's network, one run at a time")
+    in_cluster: bool = flags.boolean("give COMMAND a Pod's token and $KUBERNETES_SERVICE_HOST even with --host-network")
+    json: str = flags.string("file to write the report to as JSON")
+    junit: str = flags.string("file to write the report to as JUnit XML")
+
+
+@declare(
+    "operator check",
+    OperatorCheckOptions,
+    usage="[-- COMMAND [ARGUMENT...]]",
+    examples="""
+    mk8s operator check --setup config/crd --apply config/samples -- ./bin/manager
+    mk8s operator check --setup config/default --apply config/samples -- ./bin/manager   # with webhooks and RBAC
+    mk8s operator check --setup config/default --apply config/samples --junit check.xml  # run the Deployment's image
+    """,
+    flag_error_code=2,  # 1 means findings
+)
 async def check(session: Session, options: OperatorCheckOptions) -> int:
     """Check an operator. Return 1 if there are findings, 2 if it could not be checked, and 130 if interrupted."""
     try:

@@ -6,11 +6,14 @@ import asyncio
 import os
 import signal
 from collections.abc import Callable
+from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TypeVar
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare_local
+from minik8s.cli.local.clusterflags import ListPhasesFlags, NameOptions
 from minik8s.cli.local.lifecycle import interrupt, report
-from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.health import lockouts
@@ -20,63 +23,28 @@ from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import (
-        BackupRestoreOptions,
-        BackupSaveOptions,
-        NameOptions,
-        RotateCaOptions,
-        StoreDeleteOptions,
-        StoreRepairOptions,
-    )
-
 _BYTES_PER_MEGABYTE = 1e6
 
-
-def save(argv: list[str]) -> int:
-    return _run(_save, "backup save", argv)
+_OptionsT = TypeVar("_OptionsT")
 
 
-def restore(argv: list[str]) -> int:
-    return _run(_restore, "backup restore", argv)
+def _reporting(command: Callable[[_OptionsT], None]) -> Callable[[_OptionsT], int]:
+    """Decorate a command, so that a signal interrupts it and its failure is printed and becomes the exit code."""
 
+    @wraps(command)
+    def run(options: _OptionsT) -> int:
+        signal.signal(signal.SIGTERM, interrupt)  # so that partial files are removed
+        if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
+            signal.signal(signal.SIGHUP, interrupt)
+        try:
+            command(options)
+        except BrokenPipeError:
+            raise
+        except Exception as error:
+            return report(error)
+        return 0
 
-def check(argv: list[str]) -> int:
-    return _run(_check, "store check", argv)
-
-
-def repair(argv: list[str]) -> int:
-    return _run(_repair, "store repair", argv)
-
-
-def reset(argv: list[str]) -> int:
-    return _run(_reset, "store reset", argv)
-
-
-def compact(argv: list[str]) -> int:
-    return _run(_compact, "store compact", argv)
-
-
-def delete(argv: list[str]) -> int:
-    return _run(_delete, "store delete", argv)
-
-
-def rotate_ca(argv: list[str]) -> int:
-    return _run(_rotate_ca, "rotate-ca", argv)
-
-
-def _run(command: Callable[[Any], None], name: str, argv: list[str]) -> int:
-    options = parser_for(name, {"file": Path}).parse_args(argv)
-    signal.signal(signal.SIGTERM, interrupt)  # so that partial files are removed
-    if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
-        signal.signal(signal.SIGHUP, interrupt)
-    try:
-        command(options)
-    except BrokenPipeError:
-        raise
-    except Exception as error:
-        return report(error)
-    return 0
+    return run
 
 
 def _beside_data(options: NameOptions, command: str, *arguments: str, output: Path | None = None) -> Home:
@@ -88,30 +56,54 @@ def _beside_data(options: NameOptions, command: str, *arguments: str, output: Pa
     return home
 
 
-def _save(options: BackupSaveOptions) -> None:
+class BackupSaveOptions(NameOptions):
+    file: str = flags.argument("FILE", "the file to create, a gzipped tar archive")
+
+
+@declare_local("backup save", BackupSaveOptions, "Save a cluster's objects, volumes, keys and settings to a file.")
+@_reporting
+def save_backup(options: BackupSaveOptions) -> None:
     from minik8s.cluster.operations.recovery import backup
 
-    backup.check_target(Home(selection.cluster(options.name)), options.file.absolute())
-    home = _beside_data(options, "backup save", output=options.file)
-    backup.save(home, options.file.absolute(), Progress())
-    megabytes = options.file.stat().st_size / _BYTES_PER_MEGABYTE
-    print(f"cluster {home.name} is saved in {options.file} ({megabytes:.1f} MB), with its keys and Secrets")
+    file = Path(options.file)
+    backup.check_target(Home(selection.cluster(options.name)), file.absolute())
+    home = _beside_data(options, "backup save", output=file)
+    backup.save(home, file.absolute(), Progress())
+    megabytes = file.stat().st_size / _BYTES_PER_MEGABYTE
+    print(f"cluster {home.name} is saved in {file} ({megabytes:.1f} MB), with its keys and Secrets")
 
 
-def _restore(options: BackupRestoreOptions) -> None:
+class BackupRestoreOptions(ListPhasesFlags):
+    file: str = flags.argument("FILE", "the backup")
+    name: str | None = flags.optional(str, "name of the cluster to make (default: that of the saved one)")
+    replace: bool = flags.boolean("stop a cluster of that name, and move it aside")
+
+
+@declare_local(
+    "backup restore", BackupRestoreOptions, "Make a stopped cluster from a file that mk8s backup save wrote."
+)
+@_reporting
+def restore_backup(options: BackupRestoreOptions) -> None:
     from minik8s.cluster.operations.recovery import backup
 
-    if not options.file.is_file():
-        raise ClusterError(f"{options.file}: there is no such file")
+    file = Path(options.file)
+    if not file.is_file():
+        raise ClusterError(f"{file}: there is no such file")
     in_admin = selection.COMPOSE if selection.CLONE_VARIABLE in os.environ else ""
-    home = Home(options.name or in_admin or backup.saved_name(options.file))
-    backup.restore(options.file, home, Progress(), replace=options.replace, dry_run=options.dry_run)
+    home = Home(options.name or in_admin or backup.saved_name(file))
+    backup.restore(file, home, Progress(), replace=options.replace, dry_run=options.dry_run)
     if selection.TOOLBOX_VARIABLE not in os.environ and not options.dry_run:
         place = f" in {home.path}" if home.exists() else ""
         print(f"cluster {home.name} is restored{place}; start it with: {provider_of(home).start_command}")
 
 
-def _check(options: NameOptions) -> None:
+@declare_local(
+    "store check",
+    NameOptions,
+    "Name damaged members, corrupt objects and whatever stops writes. Exit with 0 only if there is none.",
+)
+@_reporting
+def check_store(options: NameOptions) -> None:
     from minik8s.cluster.operations.store import repair
 
     if problems := _write_problems(Home(selection.cluster(options.name))):
@@ -136,14 +128,31 @@ def _write_problems(home: Home) -> list[str]:
     return problems
 
 
-def _compact(options: NameOptions) -> None:
+@declare_local(
+    "store compact",
+    NameOptions,
+    "Drop the store's history, return its space, and lift the alarm of a full store. No object changes.",
+)
+@_reporting
+def compact_store(options: NameOptions) -> None:
     provider = provider_of(Home(selection.cluster(options.name)))
     provider.require_running()
     provider.data.make_room()
     storespace.compact(_beside_data(options, "store compact"), Progress())
 
 
-def _repair(options: StoreRepairOptions) -> None:
+class StoreRepairOptions(NameOptions):
+    from_: str = flags.string(
+        "give this member's data to all; or the client URL of a member on another machine, to copy from",
+        placeholder="MEMBER",
+    )
+
+
+@declare_local(
+    "store repair", StoreRepairOptions, "Replace store members that are damaged, or that the others went on without."
+)
+@_reporting
+def repair_store(options: StoreRepairOptions) -> None:
     from minik8s.cluster.operations.store import repair
 
     home = _beside_data(options, "store repair", f"--from={options.from_}")
@@ -151,7 +160,11 @@ def _repair(options: StoreRepairOptions) -> None:
     print(f"the store of cluster {home.name} {'is repaired' if repaired else 'has no damaged member'}")
 
 
-def _reset(options: NameOptions) -> None:
+@declare_local(
+    "store reset", NameOptions, "After the store has lost its quorum for good, go on with this machine's data alone."
+)
+@_reporting
+def reset_store(options: NameOptions) -> None:
     from minik8s.cluster.operations.store import repair
 
     home = _beside_data(options, "store reset")
@@ -162,14 +175,31 @@ def _reset(options: NameOptions) -> None:
     print("the other control planes are removed: join new ones, or bring one back with mk8s store repair on it")
 
 
-def _delete(options: StoreDeleteOptions) -> None:
+class StoreDeleteOptions(NameOptions):
+    keys: list[str] = flags.arguments("KEY", "a key that mk8s store check names")
+
+
+@declare_local("store delete", StoreDeleteOptions, "Delete corrupt objects from the store.")
+@_reporting
+def delete_keys(options: StoreDeleteOptions) -> None:
     from minik8s.cluster.operations.store import repair
 
     repair.delete(_beside_data(options, "store delete", "--", *options.keys), options.keys, Progress())
     print(*(f"{key} deleted" for key in options.keys), sep="\n")
 
 
-def _rotate_ca(options: RotateCaOptions) -> None:
+class RotateCaOptions(NameOptions, ListPhasesFlags):
+    """The command has no flags of its own."""
+
+
+@declare_local(
+    "rotate-ca",
+    RotateCaOptions,
+    "Replace all CAs and the service-account key, which ends every certificate and token. The cluster restarts with "
+    "its objects and volumes, and its other machines must join again.",
+)
+@_reporting
+def rotate_ca(options: RotateCaOptions) -> None:
     from minik8s.cluster.operations.recovery import rotation
 
     home = Home(selection.cluster(options.name))

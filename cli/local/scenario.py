@@ -8,6 +8,9 @@ import signal
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.cli.util.terminal import escaped
@@ -17,7 +20,6 @@ from minik8s.scenario.engine import Run
 from minik8s.scenario.results import StepResult, percentile
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ScenarioRunOptions
     from minik8s.kubeclient import Client
     from minik8s.scenario.model import Scenario
 
@@ -25,6 +27,20 @@ _BAR_WIDTH = 20
 _INTERRUPTED = 130
 
 
+class ScenarioRunOptions(GlobalOptions):
+    keep: bool = flags.boolean("leave the scenario's namespaces and objects in the cluster")
+    report: str = flags.string("file to write the HTML report to (default: NAME-report.html)")
+
+
+@declare(
+    "scenario run",
+    ScenarioRunOptions,
+    usage="FILE",
+    examples="""
+    mk8s up --hollow-nodes 100
+    mk8s scenario run examples/scenarios/tour.yaml
+    """,
+)
 async def run(session: Session, options: ScenarioRunOptions) -> int:
     """Run the scenario. The exit code is 1 if a step failed, and 130 after an interruption."""
     if len(options.words) != 1:

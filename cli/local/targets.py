@@ -4,22 +4,19 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from minik8s.cli.local import sudo
 from minik8s.cli.localcluster import lookup
+from minik8s.cli.localcluster.lookup import ClusterNameFlags
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import faults
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import FaultOptions
-
 
 @contextlib.contextmanager
-def running_cluster(options: FaultOptions) -> Iterator[Home]:
+def running_cluster(options: ClusterNameFlags) -> Iterator[Home]:
     """Yield the running cluster that the options select, and turn a ClusterError in the block into a CliError."""
     # Ignoring one of these would break the local cluster when the user meant another.
     if remote_flags := sorted(options.given & lookup.SERVER_FLAGS):
@@ -39,7 +36,7 @@ def running_cluster(options: FaultOptions) -> Iterator[Home]:
         raise CliError(str(error)) from None
 
 
-def named_components(home: Home, options: FaultOptions) -> list[str]:
+def named_components(home: Home, options: ClusterNameFlags) -> list[str]:
     """Resolve all the names before anything is done, so that a misspelt one leaves the cluster as it is."""
     known = faults.components(home)
     if not options.words:

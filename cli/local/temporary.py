@@ -10,21 +10,19 @@ import shutil
 import signal
 import subprocess
 import sys
-from typing import TYPE_CHECKING
 
-from minik8s.cli.local import apparmor, faultflags, lifecycle, up_config
+from minik8s.cli import flags
+from minik8s.cli.command import declare_local
+from minik8s.cli.local import apparmor, faultflags, up_config
+from minik8s.cli.local.clusterflags import ClusterFlags
+from minik8s.cli.local.faultflags import FaultFlags
 from minik8s.cli.local.lifecycle import apply_and_wait, deadline_of, interrupt, report, up_options
-from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster.operations import apifaults
 from minik8s.cluster.operations.lifecycle import temporary
 from minik8s.cluster.operations.lifecycle.up import Result
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.environment import isolated
 from minik8s.kubeclient.transport.wire import TransportError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import WithFlags
-
 
 #: The signals that are forwarded to the command.
 _FORWARDED = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2}
@@ -33,18 +31,24 @@ _NOT_FOUND = 127
 _LISTED_FAULTS = 60
 
 
-def main(argv: list[str]) -> int:
+class WithFlags(FaultFlags, ClusterFlags):
+    program: list[str] = flags.command_after_dash(is_required=True)
+    name = temporary.NAME
+
+
+@declare_local(
+    "with",
+    WithFlags,
+    "Start a cluster, run COMMAND with KUBECONFIG set to it, remove the cluster, and exit with the command's exit "
+    "code.",
+    usage="[flags] -- COMMAND [ARGUMENT...]",
+)
+def main(options: WithFlags) -> int:
     """Run the command after ``--`` with a temporary cluster and return its exit code. Progress goes to stderr."""
-    parser = parser_for("with", {"faults": int, **lifecycle.CLUSTER_READERS, **faultflags.READERS})
-    parser.set_defaults(name=temporary.NAME, boot=False, listen=[])
-    dash = argv.index("--") if "--" in argv else len(argv)
-    command = argv[dash + 1 :]
-    if not command and not {"-h", "--help"} & {*argv}:
-        parser.error("a command is required after --")
-    options: WithFlags = parser.parse_args(argv[:dash])
-    lifecycle.check_cluster_flags(parser, options)
-    faultflags.check(parser, options)
-    if options.faults is True:
+    options.check()
+    faultflags.check(options)
+    command = options.program
+    if options.faults == "random":
         options.faults = int.from_bytes(os.urandom(3))
     if shutil.which(command[0]) is None:
         print(f"error: {command[0]}: there is no such command", file=sys.stderr)
@@ -52,14 +56,14 @@ def main(argv: list[str]) -> int:
 
     signal.signal(signal.SIGTERM, interrupt)
     try:
-        return _with_cluster(options, command, argv[:dash])
+        return _with_cluster(options, command, options.argv[: -len(command) - 1])
     except Exception as error:
         apparmor.offer_profile(error)
         return report(error)
 
 
-def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> int:
-    """Start the cluster, run the command, and remove the cluster. ``flags`` are the arguments before ``--``."""
+def _with_cluster(options: WithFlags, command: list[str], own_argv: list[str]) -> int:
+    """Start the cluster, run the command, and remove the cluster. ``own_argv`` are the arguments before ``--``."""
     file = up_config.read(options)
     progress = Progress(sys.stderr)
     deadline = deadline_of(options)
@@ -73,8 +77,8 @@ def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> i
                 code = apply_and_wait(options, Result(cluster.home, cluster.spec, True), progress, deadline)
             if code:
                 return code
-        if options.faults is not None:
-            return _run_with_faults(cluster, options.faults, options, command, flags)
+        if isinstance(options.faults, int):
+            return _run_with_faults(cluster, options.faults, options, command, own_argv)
         return run(command, isolated(cluster.environment))
     finally:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)  # do not leave the cluster half removed
@@ -82,7 +86,7 @@ def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> i
 
 
 def _run_with_faults(
-    cluster: temporary.Temporary, seed: int, options: WithFlags, command: list[str], flags: list[str]
+    cluster: temporary.Temporary, seed: int, options: WithFlags, command: list[str], own_argv: list[str]
 ) -> int:
     """Run the command under random faults, and print what struck. If it fails, also print how to repeat the run."""
     client = apifaults.FaultClient(cluster.home)
@@ -103,7 +107,7 @@ def _run_with_faults(
             lines += ["The latest:", *map(str, faults[-_LISTED_FAULTS:])]
     if code:
         program = os.environ.get("MK8S_COMMAND", "mk8s")
-        repeat = shlex.join([program, "with", f"--faults={seed}", *faultflags.without_seed(flags), "--", *command])
+        repeat = shlex.join([program, "with", f"--faults={seed}", *faultflags.without_seed(own_argv), "--", *command])
         lines.append(f"To repeat: {repeat}")
     print("\n".join(lines), file=sys.stderr)
     return code

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.local.clusterflags import ClusterFlags
 from minik8s.cluster.certs import remote_access
 from minik8s.cluster.planning import listen
 from minik8s.cluster.planning.config.upstreamflag import parse
@@ -14,7 +14,6 @@ from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.variants import Compose
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import ClusterFlags
     from minik8s.cluster.operations.lifecycle.up import Result
     from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
     from minik8s.cluster.progress import Progress
@@ -33,7 +32,7 @@ def read(options: ClusterFlags) -> ClusterConfigFile | None:
     if options.config is not None:
         from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
 
-        configured = ClusterConfigFile(options.config, upstream(options), OptionalFlags(options).kubernetes_version)
+        configured = ClusterConfigFile(options.config, upstream(options), options.kubernetes_version)
         if options.name is None and configured.name:
             options.name = configured.name
         options.filename = [*configured.manifests, *options.filename]
@@ -46,8 +45,8 @@ def settings(options: ClusterFlags) -> ClusterConfig:
     """Return the settings that ``--listen`` and ``--publish-services`` give."""
     config = ClusterConfig()
     if options.listen:
-        config.hosts = listen.names(options.listen)
-    if (is_published := OptionalFlags(options).publish_services) is not None:
+        config.hosts = listen.names(list(options.listen))
+    if (is_published := options.publish_services) is not None:
         config.publish_services = is_published
     if is_published:
         config.machines = True  # the host agent writes the rules
@@ -59,14 +58,13 @@ def changes_cluster_settings(options: ClusterFlags) -> bool:
     is_url = isinstance(options.etcd, str)
     shape = (options.nodes, None if is_url else options.etcd, options.apiservers, options.runtime, options.api_port)
     shapes_machine = any(value is not None for value in shape) or bool(upstream(options))
-    sets_publishing = OptionalFlags(options).publish_services is not None
+    sets_publishing = options.publish_services is not None
     return bool(options.config or options.listen or is_url or sets_publishing) and not shapes_machine
 
 
 def upstream(options: ClusterFlags) -> dict[str, str]:
     """Return the binaries that ``--upstream`` names, by component. Raises ClusterError."""
-    arguments = OptionalFlags(options).upstream
-    return parse(list(arguments)) if arguments else {}
+    return parse(options.upstream) if options.upstream else {}
 
 
 def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:

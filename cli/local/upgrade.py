@@ -4,24 +4,34 @@ from __future__ import annotations
 
 import signal
 import sys
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.release import BUILD
+from minik8s.cli import flags
+from minik8s.cli.command import declare_local
+from minik8s.cli.local.clusterflags import ListPhasesFlags, NameOptions
 from minik8s.cli.local.lifecycle import interrupt, update_hub
-from minik8s.cli.util.arguments import parser_for
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.upgrade import upgrade
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import UpgradeOptions
+
+class UpgradeOptions(NameOptions, ListPhasesFlags):
+    timeout: float = flags.custom(
+        flags.read_seconds, "how long to wait for each process (default: 2m)", "2m", placeholder="DURATION"
+    )
 
 
-def main(argv: list[str]) -> int:
+@declare_local(
+    "upgrade",
+    UpgradeOptions,
+    "Upgrade a running cluster to this version of minik8s, one process at a time. Pods keep running and the API "
+    "stays available. Run it with the new version's mk8s, or with the old one's to roll back. Run it on every "
+    "machine of the cluster.",
+)
+def main(options: UpgradeOptions) -> int:
     """Run ``mk8s upgrade``."""
-    options: UpgradeOptions = parser_for("upgrade").parse_args(argv)
     signal.signal(signal.SIGTERM, interrupt)
     try:
         name = selection.cluster(options.name)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
+from minik8s.cli.flaggroups import SelectorFlags
 from minik8s.cli.localcluster.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, with_timeout
@@ -16,9 +16,6 @@ from minik8s.cluster.providers.registry import provider_of
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.transport.wire import TransportError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.commands import LogsOptions
-
 _PREFIX = "component/"
 #: How long to ask for a pod of the same name. The log that is wanted may be that of a hung API server.
 _POD_TIMEOUT = 5.0
@@ -26,13 +23,13 @@ _POD_FLAGS = {"all-containers", "all-pods", "container", "limit-bytes", "prefix"
 _POD_FLAGS |= {"since", "since-time", "timestamps"}
 
 
-async def print_log(session: Session, options: LogsOptions) -> bool:
+async def print_log(session: Session, options: SelectorFlags, *, tail: int, follow: bool) -> bool:
     """Print the log of the component that the command names. Return False if it is about pods."""
     try:
         selected = await select(session, options)
         if selected:
             provider, name = selected
-            write(provider.logs.log(name, tail=options.tail, follow=options.follow))
+            write(provider.logs.log(name, tail=tail, follow=follow))
     except ClusterError as error:
         raise CliError(str(error)) from None
     return selected is not None
@@ -44,7 +41,7 @@ def write(log: Iterator[bytes]) -> None:
         sys.stdout.buffer.flush()
 
 
-async def select(session: Session, options: LogsOptions) -> tuple[Provider, str] | None:
+async def select(session: Session, options: SelectorFlags) -> tuple[Provider, str] | None:
     """Return the provider and the name of the component that the command names, or None if it is about pods.
 
     A pod wins over a component of the same name, unless the name is written ``component/NAME``.

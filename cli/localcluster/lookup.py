@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import contextlib
 from pathlib import Path
-from typing import TYPE_CHECKING
 
+from minik8s.cli import flags
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import UsageError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import selection
@@ -13,12 +14,13 @@ from minik8s.cluster.state.home import Home, clusters
 from minik8s.kubeclient.config.kubeconfig import Config, ConfigError
 from minik8s.util.host import roots
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.shared import ClusterNameFlags
-
 #: The global flags that select an API server, and those that select a user of it.
 SERVER_FLAGS = {"kubeconfig", "context", "cluster", "server"}
 _IDENTITY_FLAGS = {"as", "as-group", "as-uid", "client-certificate", "token", "user", "username"}
+
+
+class ClusterNameFlags(GlobalOptions):
+    name: str = flags.string("name of the cluster (default: the running one)")
 
 
 def cluster_name(options: ClusterNameFlags) -> str | None:
@@ -26,7 +28,8 @@ def cluster_name(options: ClusterNameFlags) -> str | None:
 
     Raises UsageError for two different names, and for an identity, whose permissions would not limit the command.
     """
-    if identity_flags := sorted((options.given - options.shadowed) & _IDENTITY_FLAGS):
+    own_flags = {flag.name for flag in flags.declared_flags(type(options), beyond=GlobalOptions)}
+    if identity_flags := sorted((options.given - own_flags) & _IDENTITY_FLAGS):
         raise UsageError(f"--{identity_flags[0]} does not apply: this command does not go through the API server")
     if options.name and options.cluster_name not in ("", options.name):
         raise UsageError("--name and --cluster-name select different clusters")

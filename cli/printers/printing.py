@@ -11,15 +11,13 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.flaggroups import NoHeadersFlags, OutputFlags, PrintFlags
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import pretty_json
 from minik8s.cli.util.terminal import aligned, escaped
 from minik8s.util.formats import reader
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.shared import OutputFlags
-
     #: Renders a template, given the data and whether missing keys are allowed.
     _Renderer = Callable[[Any, bool], str]
 
@@ -122,7 +120,7 @@ class TablePrinter:
 
 def output_format(options: OutputFlags) -> str:
     """Combine ``-o`` and ``--template`` into one output format, such as ``go-template={{.kind}}``."""
-    template = OptionalFlags(options).template
+    template = PrintFlags.of(options).template
     if template and options.output in ("json", "yaml") and "output" not in options.given:  # a command's default
         return f"go-template={template}"
     if template and options.output in ("", *_JSONPATH_FORMATS, *_GO_TEMPLATE_FORMATS):
@@ -147,9 +145,9 @@ def print_with_flags(
         names=names,
         as_list=as_list,
         list_metadata=list_metadata,
-        managed=OptionalFlags(options).show_managed_fields,
-        missing_ok=OptionalFlags(options).allow_missing_template_keys,
-        headers=not OptionalFlags(options).no_headers,
+        managed=PrintFlags.of(options).show_managed_fields,
+        missing_ok=PrintFlags.of(options).allow_missing_template_keys,
+        headers=not NoHeadersFlags.of(options).no_headers,
     )
 
 

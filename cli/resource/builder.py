@@ -4,19 +4,25 @@ cli-runtime.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.flaggroups import (
+    AllFlags,
+    AllNamespacesFlags,
+    ChunkFlags,
+    DryRunFlags,
+    FieldSelectorFlags,
+    GlobalOptions,
+    LocalFlags,
+    SelectorFlags,
+    SubresourceFlags,
+)
 from minik8s.cli.resource import manifests
 from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.shared import GlobalOptions
-
 
 NO_RESOURCES_ERROR = """You must provide one or more resources by argument or filename.
 Example resource specifications include:
@@ -51,10 +57,15 @@ class Selection(NamedTuple):
     @classmethod
     def of(cls, options: GlobalOptions) -> Selection:
         """Read the flags. A blank selector counts as none, so that it cannot select everything."""
-        flags = cls(**{name: value for name, value in vars(options).items() if name in cls._fields})
-        if options.command == "expose":  # its --selector is a field of the new Service
-            return cls()
-        return flags._replace(selector=flags.selector.strip(), field_selector=flags.field_selector.strip())
+        return cls(
+            selector=SelectorFlags.of(options).selector.strip(),
+            field_selector=FieldSelectorFlags.of(options).field_selector.strip(),
+            all=AllFlags.of(options).all,
+            all_namespaces=AllNamespacesFlags.of(options).all_namespaces,
+            local=LocalFlags.of(options).local,
+            subresource=SubresourceFlags.of(options).subresource,
+            chunk_size=options.chunk_size if isinstance(options, ChunkFlags) else 0,
+        )
 
     @property
     def has_selector(self) -> bool:
@@ -156,7 +167,7 @@ def _refuse_names(words: list[str]) -> None:
 def _check(options: GlobalOptions, words: list[str]) -> Selection:
     """Return the selection. Raises CliError if two ways of naming objects contradict each other."""
     selection = Selection.of(options)
-    is_write = OptionalFlags(options).dry_run is not None and not selection.local
+    is_write = isinstance(options, DryRunFlags) and not selection.local
     if is_write and selection.all_namespaces and options.namespace:
         raise CliError("cannot set --namespace and --all-namespaces at the same time")
     if manifests.given(options):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from functools import wraps
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.flaggroups import GeneratorFlags, HashFlags
 from minik8s.cli.kustomize.generators import digest
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, writer
@@ -16,10 +16,6 @@ from minik8s.cli.resource.recorder import recorded
 from minik8s.cli.util.errors import CliError, server_error_hint
 from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.shared import GeneratorFlags
-
 
 Generator = Callable[[Any], Object] | Callable[[Session, Any], Awaitable[Object]]
 
@@ -65,7 +61,7 @@ async def create(session: Session, options: GeneratorFlags, manifest: Object) ->
     names_namespace = options.command not in ("run", "expose") or writer.dry_run(options) == "client"
     if session.options.namespace and names_namespace and manifest["kind"] not in _CLUSTER_SCOPED:
         manifest["metadata"] = {"name": meta["name"], "namespace": session.namespace, **meta}
-    if OptionalFlags(options).append_hash:
+    if HashFlags.of(options).append_hash:
         manifest["metadata"] = {**manifest["metadata"], "name": f"{meta['name']}-{digest(manifest, meta['name'])}"}
     manifest = saved(recorded(options, manifest), options.save_config)
     if writer.dry_run(options) == "client":  # needs no server, not even for discovery

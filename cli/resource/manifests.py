@@ -9,14 +9,13 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.flaggroups import FileFlags, FilenameFlags, GlobalOptions
 from minik8s.cli.util.errors import CliError
 from minik8s.util.formats import reader
 from minik8s.util.formats.reader.source import check_size
 from minik8s.util.formats.shapes import mismatch
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.shared import GlobalOptions
     from minik8s.util.formats.reader import Document
 
 #: The suffix of kubectl's validation errors.
@@ -37,13 +36,14 @@ _HEAD = {
 
 def given(options: GlobalOptions) -> bool:
     """Return whether ``-f`` or ``-k`` is set."""
-    return bool(OptionalFlags(options).filename or OptionalFlags(options).kustomize)
+    return bool(FileFlags.of(options).filename or FilenameFlags.of(options).kustomize)
 
 
 def is_one_source(options: GlobalOptions) -> bool:
     """Return whether the objects come from a single source. As in kubectl, a directory is one without ``-R``."""
-    flags = OptionalFlags(options)
-    return len(flags.filename) <= 1 and not (flags.recursive and any(map(os.path.isdir, flags.filename)))
+    filenames = FileFlags.of(options).filename
+    flags = FilenameFlags.of(options)
+    return len(filenames) <= 1 and not (flags.recursive and any(map(os.path.isdir, filenames)))
 
 
 def required(options: GlobalOptions) -> list[tuple[str, Object]]:
@@ -55,16 +55,17 @@ def required(options: GlobalOptions) -> list[tuple[str, Object]]:
 
 def named(options: GlobalOptions) -> list[tuple[str, Object]]:
     """Return ``(source, object)`` for each object of ``-f`` or ``-k``, with Lists flattened. Raises CliError."""
-    flags = OptionalFlags(options)
+    filenames = FileFlags.of(options).filename
+    flags = FilenameFlags.of(options)
     if folder := flags.kustomize:
-        if flags.filename:
+        if filenames:
             raise CliError("only one of -f or -k can be specified")
         if flags.recursive and "recursive" in options.given:
             raise CliError("the -k flag can't be used with -f or -R")
         from minik8s.cli.kustomize import build
 
         return [(folder, manifest) for manifest in build(folder)]
-    return [entry for path in flags.filename for entry in _in_path(path, flags.recursive)]
+    return [entry for path in filenames for entry in _in_path(path, flags.recursive)]
 
 
 def read(paths: list[str]) -> list[Object]:

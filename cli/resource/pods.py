@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector, from_set
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.flaggroups import PodRunningTimeoutFlags
 from minik8s.cli.resource.builder import Info, parse_names
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, with_timeout
@@ -18,7 +18,7 @@ async def pod_of(session: Session, word: str, *, refusal: str = "cannot attach t
     If there is none yet, wait for up to ``--pod-running-timeout``.
     """
     pods = await pods_of(session, word, refusal=refusal)
-    timeout = OptionalFlags(session.options).pod_running_timeout
+    timeout = session.options.pod_running_timeout if isinstance(session.options, PodRunningTimeoutFlags) else 0
     if not pods and not timeout:
         raise CliError(f"no pods found for {word}")
     if not pods:

@@ -2,28 +2,21 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import json_merge
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.flaggroups import GlobalOptions, RecordFlags, SubresourceFlags
 from minik8s.cli.resource import writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.errors import print_error, program_name
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, ApiError
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.shared import GlobalOptions
-
 CHANGE_CAUSE = "kubernetes.io/change-cause"
-#: Whoever may read the object would learn the values of these flags.
-_CLASSIFIED = ("password", "token", "username")
 
 
 def recorded(options: GlobalOptions, obj: Object) -> Object:
     """Return the object with the command line in its annotations, or unchanged without ``--record``."""
-    if not OptionalFlags(options).record:
+    if not RecordFlags.of(options).record:
         return obj
     meta = obj.get("metadata") or {}
     annotations = {**(meta.get("annotations") or {}), CHANGE_CAUSE: _command_line(options)}
@@ -35,7 +28,7 @@ async def record(session: Session, options: GlobalOptions, item: Info, obj: Obje
     patch = json_merge.diff(obj, recorded(options, obj))
     if not patch or writer.dry_run(options) == "client":
         return obj
-    subresource = OptionalFlags(options).subresource
+    subresource = SubresourceFlags.of(options).subresource
     try:
         return await writer.send(
             session, options, "PATCH", item, patch, content_type=MERGE_PATCH, subresource=subresource
@@ -46,5 +39,6 @@ async def record(session: Session, options: GlobalOptions, item: Info, obj: Obje
 
 
 def _command_line(options: GlobalOptions) -> str:
-    flags = [f"--{name}={'CLASSIFIED' if name in _CLASSIFIED else text}" for name, text in options.typed]
+    # Whoever may read the object would learn the secrets.
+    flags = [f"--{flag.name}={'CLASSIFIED' if flag.is_secret else text}" for flag, text in options.typed]
     return " ".join([program_name(), options.command, *options.words, *flags])

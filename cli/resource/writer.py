@@ -7,21 +7,30 @@ client's writing methods anywhere else.
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.flaggroups import (
+    DeleteFlags,
+    DryRunFlags,
+    FieldManagerFlags,
+    FieldSelectorFlags,
+    GlobalOptions,
+    GracePeriodFlags,
+    LocalFlags,
+    OutputFlags,
+    PrintFlags,
+    RawFlags,
+    SelectorFlags,
+    ValidateFlags,
+)
 from minik8s.cli.printers import printing
 from minik8s.cli.resource.builder import Info
-from minik8s.cli.util.errors import CliError, print_error
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, request_timeout
 from minik8s.util.formats import jsontext, reader
 from minik8s.util.formats.duration import format_seconds
 from minik8s.util.strconv import parse_bool
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.shared import GlobalOptions, OutputFlags, RawFlags
-
 
 #: The suffix of a result line, by dry-run strategy.
 SUFFIXES = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
@@ -33,14 +42,14 @@ _printed: set[OutputFlags] = set()
 
 
 class _Flags(NamedTuple):
-    """The flags that shape a write. One that a command does not have keeps its default."""
+    """The flags that shape a write. ``validate`` and ``cascade`` are None for a command that lacks them."""
 
-    dry_run: str = "none"
-    local: bool = False
-    field_manager: str = ""
-    validate: str | None = None
-    cascade: str | None = None
-    grace_period: int = -1
+    dry_run: str
+    local: bool
+    field_manager: str
+    validate: str | None
+    cascade: str | None
+    grace_period: int
 
 
 class _Target(NamedTuple):
@@ -59,9 +68,14 @@ class _Target(NamedTuple):
 
 def _flags(options: GlobalOptions) -> _Flags:
     """Return the write flags. Raises CliError if one is invalid."""
-    values = vars(options)
-    _replace_booleans(values)
-    flags = _Flags(**{name: values[name] for name in _Flags._fields if name in values})
+    flags = _Flags(
+        dry_run=DryRunFlags.of(options).dry_run,
+        local=LocalFlags.of(options).local,
+        field_manager=FieldManagerFlags.of(options).field_manager,
+        validate=options.validate if isinstance(options, ValidateFlags) else None,
+        cascade=options.cascade if isinstance(options, DeleteFlags) else None,
+        grace_period=GracePeriodFlags.of(options).grace_period,
+    )
     if flags.dry_run not in SUFFIXES:
         raise CliError(f'Invalid dry-run value ({flags.dry_run}). Must be "none", "server", or "client".')
     if flags.local and flags.dry_run == "server":
@@ -75,29 +89,11 @@ def _flags(options: GlobalOptions) -> _Flags:
     return flags
 
 
-def _replace_booleans(values: dict[str, Any]) -> None:
-    """Replace the values from the time when ``--dry-run`` and ``--cascade`` were booleans, with a warning."""
-    if values.get("dry_run") == "unchanged":
-        print_error("--dry-run is deprecated and can be replaced with --dry-run=client.")
-        values["dry_run"] = "client"
-    for name, prefix, if_true, if_false in (
-        ("dry_run", "", "client", "none"),
-        ("cascade", "warning: ", "background", "orphan"),
-    ):
-        old = values.get(name)
-        if isinstance(old, str) and (boolean := parse_bool(old)) is not None:
-            values[name] = if_true if boolean else if_false
-            flag = f"--{name.replace('_', '-')}"
-            print_error(
-                f"{prefix}{flag}={old} is deprecated (boolean value) and can be replaced with {flag}={values[name]}."
-            )
-
-
 def check(options: GlobalOptions) -> None:
     """Raise CliError if a write flag or the output format is invalid. Each write does this first."""
     _flags(options)
-    if OptionalFlags(options).template is not None:
-        printing.check_format(cast("OutputFlags", options))
+    if isinstance(options, PrintFlags):
+        printing.check_format(options)
 
 
 def dry_run(options: GlobalOptions) -> str:
@@ -188,9 +184,14 @@ async def send_raw(session: Session, options: RawFlags, method: str) -> int:
     # kubectl ignores a dry run here, and writes. What an arbitrary path makes of dryRun is unknown.
     if dry_run(options) != "none":
         raise CliError("--raw and --dry-run are mutually exclusive")
-    for name in ("edit", "recursive", "selector", "field_selector", "output"):
-        if vars(options).get(name):
-            flag = "selector (-l)" if name == "selector" else name.replace("_", "-")
+    others = {
+        "recursive": options.recursive,
+        "selector (-l)": SelectorFlags.of(options).selector,
+        "field-selector": FieldSelectorFlags.of(options).field_selector,
+        "output": options.output,
+    }
+    for flag, value in others.items():
+        if value:
             raise CliError(f"--raw and --{flag} are mutually exclusive")
     if not options.raw.startswith("/"):
         raise CliError(f'--raw must be a valid URL path: parse "{options.raw}": invalid URI for request')

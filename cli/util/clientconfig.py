@@ -5,27 +5,23 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import AsyncIterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import urlencode
 
 from minik8s.apimachinery.release import VERSION
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import CliError
 from minik8s.kubeclient.config.kubeconfig import Config, ConfigError, server_url
 from minik8s.kubeclient.config.kubeconfigfile import InvalidConfig
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.transport.wire import Response
 
-if TYPE_CHECKING:
-    from minik8s.cli.options.shared import ConnectionOptions
-
-
 #: The ``-v`` levels from which requests, and also response bodies, are logged.
 REQUEST_LOG_LEVEL = 6
 RESPONSE_LOG_LEVEL = 8
 
 
-def load_config(options: ConnectionOptions, path: str | None, context: str = "") -> Config:
+def load_config(options: GlobalOptions, path: str | None, context: str = "") -> Config:
     """Load the kubeconfig and apply the connection flags. Raises ConfigError, unless ``--server`` makes a kubeconfig
     unnecessary. As in kubectl, a server with plain HTTP gets no credentials, not even those of the flags.
 
@@ -33,8 +29,6 @@ def load_config(options: ConnectionOptions, path: str | None, context: str = "")
     """
     cluster = options.cluster
     user = options.user
-    # `create rolebinding` and `image build` have a --user of their own, which is no kubeconfig user.
-    user = user if isinstance(user, str) and "user" not in vars(options).get("shadowed", ()) else ""
     ran_plugin = False
 
     def may_exec(program: str) -> bool:
@@ -76,14 +70,14 @@ def load_config(options: ConnectionOptions, path: str | None, context: str = "")
     return config
 
 
-def _may_exec(options: ConnectionOptions, program: str) -> bool:
+def _may_exec(options: GlobalOptions, program: str) -> bool:
     """Return whether the flags leave the credentials to a plugin. Raises CliError if the kuberc forbids that one."""
     if options.token or options.username or options.client_certificate:
         return False
-    if preference := vars(options).get("preference"):
+    if options.preference:
         from minik8s.cli.util.kuberc import check_credential_plugin
 
-        check_credential_plugin(preference, program)
+        check_credential_plugin(options.preference, program)
     return True
 
 
@@ -102,13 +96,13 @@ def _read(path: str) -> bytes:
         raise ConfigError(f"unable to read {path}: {str(error.strerror).lower()}") from None
 
 
-def identity_flags(options: ConnectionOptions) -> dict[str, Any]:
+def identity_flags(options: GlobalOptions) -> dict[str, Any]:
     """Return the client Config fields set by ``--as``, the ``--as-*`` flags, ``--username`` and ``--password``.
 
     As in kubectl, each flag overrides only its own field of the kubeconfig.
     """
     extra: dict[str, tuple[str, ...]] = {}
-    for text in OptionalFlags(options).as_user_extra:
+    for text in options.as_user_extra:
         key, equals, value = text.partition("=")
         if not (key and equals):
             raise CliError(f'invalid --as-user-extra "{text}": write KEY=VALUE')

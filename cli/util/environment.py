@@ -8,17 +8,14 @@ import os
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
 
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import target_of
 from minik8s.cluster.state.environment import refusing_kubeconfig
 from minik8s.cluster.state.home import write
 from minik8s.cluster.state.target import Target
 from minik8s.util.host import roots
-
-if TYPE_CHECKING:
-    from minik8s.cli.options.shared import GlobalOptions
 
 
 def environment(options: GlobalOptions) -> dict[str, str]:

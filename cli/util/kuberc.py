@@ -4,7 +4,7 @@ import os
 import shutil
 from typing import Any
 
-from minik8s.cli.flags import Flag, Options
+from minik8s.cli.flags import Options, accepted_flags
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.util.formats import reader
 from minik8s.util.formats.shapes import mismatch
@@ -87,9 +87,9 @@ def validate(preference: Preference) -> None:
         raise CliError("misconfigured credential plugin allowlist: the policy Allowlist needs one, and no other does")
 
 
-def set_defaults(entry: dict[str, Any], flags: list[Flag], options: Options) -> None:
+def set_defaults(entry: dict[str, Any], options: Options) -> None:
     """Set the options of an alias, or of a command's defaults, that the command line did not. Raises FlagError too."""
-    by_name = {flag.name: flag for flag in flags}
+    by_name = {flag.name: flag for flag in accepted_flags(type(options))}
     typed = set(options.given)
     for option in entry.get("options") or entry.get("flags") or ():
         flag = by_name.get(option.get("name"))

@@ -1,7 +1,7 @@
 """The client, REST mapper and error handling of one command invocation. Upstream: ``Factory`` in
 ``kubectl/pkg/cmd/util``.
 
-A command is ``async def command(session, options) -> int`` with a row in :mod:`cli.table`. :func:`execute` runs it
+A command is ``async def command(session, options) -> int`` with :func:`cli.command.declare`. :func:`execute` runs it
 and turns every expected failure into one ``error:`` line and exit code 1.
 """
 
@@ -15,7 +15,8 @@ from collections.abc import Callable, Coroutine
 from functools import cached_property, wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-from minik8s.cli.flags import OptionalFlags
+from minik8s.cli.flaggroups import GlobalOptions, LocalFlags
+from minik8s.cli.flags import accepted_flags
 from minik8s.cli.util.clientconfig import REQUEST_LOG_LEVEL, VerboseClient, check_server_version, load_config
 from minik8s.cli.util.discovery import DiscoveryCache
 from minik8s.cli.util.errors import CliError, UsageError, disk_hint, format_api_error
@@ -32,7 +33,6 @@ from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.formats.reader import ReadError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.shared import ConnectionOptions, GlobalOptions
     from minik8s.kubeclient.config.kubeconfig import Config
 
 Command = Callable[["Session", Any], Coroutine[Any, Any, int]]
@@ -40,13 +40,6 @@ Command = Callable[["Session", Any], Coroutine[Any, Any, int]]
 _DEFAULT_TIMEOUT = 30.0
 #: Stands for ``--request-timeout=0``: a week.
 _NO_TIMEOUT = 7 * 24 * 3600.0
-
-#: Flag -> kubectl's advice when it is used.
-_DEPRECATED = {
-    "cpu-percent": "Use --cpu with percentage or resource quantity format (e.g., '70%' for utilization or '500m' for "
-    "milliCPU).",
-    "record": "--record will be removed in the future",
-}
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -84,7 +77,7 @@ def kubeconfig_path(options: GlobalOptions) -> str | None:
         raise CliError(str(error)) from None
 
 
-def _load_config(options: ConnectionOptions) -> Config:
+def _load_config(options: GlobalOptions) -> Config:
     resolved = target_of(options)
     return load_config(options, resolved.kubeconfig, resolved.context)
 
@@ -97,7 +90,7 @@ class Session:
     session.
     """
 
-    def __init__(self, options: ConnectionOptions, *, concurrent: bool = False) -> None:
+    def __init__(self, options: GlobalOptions, *, concurrent: bool = False) -> None:
         self.options = options
         self.concurrent = concurrent
         self.warned: set[str] = set()
@@ -181,7 +174,7 @@ async def _run_with_timeout(session: Session, seconds: float, part: Any, *args: 
         return await part(session, *args)
 
 
-def request_timeout(options: ConnectionOptions) -> float:
+def request_timeout(options: GlobalOptions) -> float:
     """Return ``--request-timeout`` in seconds. The flag takes a duration or a plain number."""
     if "request-timeout" not in options.given:
         return _DEFAULT_TIMEOUT
@@ -205,14 +198,14 @@ def _run_without_loop(coroutine: Coroutine[Any, Any, int]) -> int:
     raise RuntimeError("the command needs an event loop: decorate it with @concurrent")
 
 
-def execute(command: Command, options: ConnectionOptions) -> int:
+def execute(command: Command, options: GlobalOptions) -> int:
     """Run ``command`` in a new session and return its exit code. An expected failure prints an error and returns 1."""
 
     async def connected() -> int:
         session = Session(options)
         gc.enable()  # a command such as `get --watch` may run for days
         try:
-            if OptionalFlags(options).match_server_version and not OptionalFlags(options).local:
+            if options.match_server_version and not LocalFlags.of(options).local:
                 await check_server_version(session.client)
             code = await command(session, options)
             if session.warned and options.warnings_as_errors:
@@ -222,8 +215,9 @@ def execute(command: Command, options: ConnectionOptions) -> int:
         finally:
             await session.close()
 
-    for flag in sorted(options.given & _DEPRECATED.keys()):
-        print(f"Flag --{flag} has been deprecated, {_DEPRECATED[flag]}", file=sys.stderr)
+    for flag in accepted_flags(type(options)):
+        if flag.deprecated and flag.name in options.given:
+            print(f"Flag --{flag.name} has been deprecated, {flag.deprecated}", file=sys.stderr)
     try:
         return _run_without_loop(connected())
     except CliError as error:
@@ -235,7 +229,7 @@ def execute(command: Command, options: ConnectionOptions) -> int:
     return 1
 
 
-def format_error(error: Exception, options: ConnectionOptions) -> str:
+def format_error(error: Exception, options: GlobalOptions) -> str:
     """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
     if isinstance(error, ApiError) and error.code == 401:
         from minik8s.cluster.certs import validity

@@ -16,6 +16,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import minik8s
+from minik8s.cli import flags
+from minik8s.cli.command import declare
+from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.local import apparmor, sudo
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.terminal import escaped
@@ -26,8 +29,6 @@ from minik8s.learn.course import Course
 from minik8s.learn.exercise import BUILT_IN, TRACKS, Exercise
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.commands import LearnCheckOptions, LearnStartOptions
-    from minik8s.cli.options.shared import GlobalOptions
     from minik8s.cli.util.session import Session
 
 _BOLD = "1"
@@ -37,6 +38,17 @@ _GREEN = "32"
 _Result = dict[str, Any]
 
 
+@declare(
+    "learn",
+    GlobalOptions,
+    usage="[SUBCOMMAND]",
+    examples="""
+    mk8s learn start                             # the next exercise
+    source ~/mk8s-course/activate                # point this terminal at the course's cluster
+    mk8s learn check
+    MK8S_COURSE=~/school/k8s mk8s learn          # keep the course in another folder
+    """,
+)
 async def overview(session: Session, options: GlobalOptions) -> int:
     """List the exercises. The exit code is 1 if one is invalid."""
     if options.words not in ([], ["list"], ["ls"]):
@@ -65,6 +77,19 @@ async def overview(session: Session, options: GlobalOptions) -> int:
     return 1 if errors else 0
 
 
+class LearnStartOptions(GlobalOptions):
+    provider: str = flags.string("how to run the course's cluster: supervisor or compose (default: as for mk8s up)")
+
+
+@declare(
+    "learn start",
+    LearnStartOptions,
+    usage="[EXERCISE]",
+    examples="""
+    mk8s learn start                             # the next one that you have not solved
+    mk8s learn start probes
+    """,
+)
 async def start(session: Session, options: LearnStartOptions) -> int:
     """Start an exercise. For the one in progress, resume its cluster and show the task again."""
     with _course(options, max_words=1, provider=options.provider) as course, course.locked():
@@ -81,6 +106,7 @@ async def start(session: Session, options: LearnStartOptions) -> int:
     return 0
 
 
+@declare("learn reset", GlobalOptions)
 async def reset(session: Session, options: GlobalOptions) -> int:
     with _course(options) as course, course.locked():
         exercise = _chosen(course, options.words)
@@ -91,6 +117,25 @@ async def reset(session: Session, options: GlobalOptions) -> int:
     return 0
 
 
+class LearnCheckOptions(GlobalOptions):
+    all: bool = flags.boolean("judge the files of every exercise")
+    from_: str = flags.string("the folder that a learner has handed in (default: the course's folder)")
+    output: str = flags.string("json prints the results for a program", short="o")
+    watch: bool = flags.boolean(
+        "check again when a file is saved or the cluster changes, until the exercise is solved", short="w"
+    )
+
+
+@declare(
+    "learn check",
+    LearnCheckOptions,
+    usage="[EXERCISE...]",
+    examples="""
+    mk8s learn check --watch
+    mk8s learn check pod service                 # as your teacher will
+    mk8s learn check --all --from hand-ins/ann -o json
+    """,
+)
 async def check(session: Session, options: LearnCheckOptions) -> int:
     """Judge the current exercise, or the files of some. The exit code is 1 unless all are solved."""
     judges_files = bool(options.words or options.all)
@@ -115,6 +160,7 @@ async def check(session: Session, options: LearnCheckOptions) -> int:
     return 0 if solved == len(results) else 1
 
 
+@declare("learn verify", GlobalOptions, usage="[EXERCISE...]")
 async def verify(session: Session, options: GlobalOptions) -> int:
     """Try exercises with their own solutions and mistakes. The exit code is 1 if one does not work as it says."""
     with _course(options, max_words=len(options.words)) as course:
@@ -128,6 +174,15 @@ async def verify(session: Session, options: GlobalOptions) -> int:
     return 0 if working == len(exercises) else 1
 
 
+@declare(
+    "learn replay",
+    GlobalOptions,
+    usage="CASE",
+    examples="""
+    mk8s learn replay one-vote                   # a failed check names its case
+    mk8s learn replay simulation:7               # the simulator, with the seed 7
+    """,
+)
 async def replay(session: Session, options: GlobalOptions) -> int:
     """Run one case of the current Build exercise. The exit code is 1 if it fails."""
     if not any(options.words):
@@ -136,6 +191,7 @@ async def replay(session: Session, options: GlobalOptions) -> int:
         return build.replay(course, _chosen(course, []), options.words[0])
 
 
+@declare("learn hint", GlobalOptions, usage="[EXERCISE]")
 async def hint(session: Session, options: GlobalOptions) -> int:
     """Print the hints that were given before, and one more."""
     with _course(options, max_words=1) as course:
@@ -151,6 +207,7 @@ async def hint(session: Session, options: GlobalOptions) -> int:
     return 0
 
 
+@declare("learn solution", GlobalOptions, usage="[EXERCISE]")
 async def solution(session: Session, options: GlobalOptions) -> int:
     with _course(options, max_words=1) as course:
         exercise = _chosen(course, options.words)
@@ -162,6 +219,7 @@ async def solution(session: Session, options: GlobalOptions) -> int:
     return 0
 
 
+@declare("learn stop", GlobalOptions)
 async def stop(session: Session, options: GlobalOptions) -> int:
     with _course(options) as course:
         had_cluster = course.home.path.exists()

@@ -1,6 +1,5 @@
 """``mk8s test``: checks formatting, lint, types and import layers, and runs the tests, both locally and in CI."""
 
-import argparse
 import contextlib
 import os
 import re
@@ -16,7 +15,9 @@ from pathlib import Path
 
 from minik8s import checkout
 from minik8s.checkout import ROOT
-from minik8s.cli.util.arguments import parser_for
+from minik8s.cli import flags
+from minik8s.cli.command import declare_local
+from minik8s.cli.flags import FlagError, Options
 from minik8s.cluster import ClusterError
 from minik8s.testrunner import coverage, pinned, prerequisites
 
@@ -24,7 +25,6 @@ CHECKS = (
     ("format", ["ruff", "format", "--check", "--quiet"]),
     ("lint", ["ruff", "check", "--quiet"]),
     ("import layers", ["lint-imports", "--config", str(ROOT / "pyproject.toml")]),
-    ("option types", ["python", "-m", "minik8s.cli.options.commands"]),  # writes a stub for the type check
 )
 #: With ``--all``, the type check runs alongside the tests, because in a new clone it takes a minute or two.
 BESIDE_THE_TESTS = (
@@ -71,24 +71,49 @@ class _Processes:
             process.terminate()
 
 
-def _guest_size(text: str) -> str:
-    if text not in ("full", "short"):
-        raise argparse.ArgumentTypeError(f"invalid choice: {text!r} (choose from 'full', 'short')")
-    return text
+class TestOptions(Options):
+    no_skips: bool = flags.boolean("fail instead of leaving out a test that cannot run here")
+    quick: bool = flags.boolean(
+        "run a minute of tests from every package, with one real cluster; needs no root, apt or Docker"
+    )
+    all: bool = flags.boolean(
+        "also check types and run the long tests, such as Compose's; as root, install what they need"
+    )
+    long: bool = flags.boolean("run only what --all adds, without the checks")
+    shard: str | None = flags.optional(
+        str, "run one part of what CI runs (tests/shards.txt); as root, install what it needs", placeholder="NAME"
+    )
+    changed: bool = flags.boolean("run the tests that uncommitted changes and this branch's commits can affect")
+    since: str | None = flags.optional(str, "like --changed, for all changes since COMMIT", placeholder="COMMIT")
+    guest: str | None = flags.choice(
+        ("full", "short"),
+        "instead, run the tests in an emulated Debian 13 with systemd and cgroup v2; needs root",
+        implied="full",
+    )
+    checks: bool = flags.boolean("only check format, lint, import layers and types")
+    coverage: bool = flags.boolean(
+        "measure branch coverage, also in the processes that tests start, and print it by package"
+    )
 
 
-def main(argv: list[str]) -> int:
-    parser = parser_for("test", {"guest": _guest_size})
-    options, pytest_arguments = parser.parse_known_args(argv)
+@declare_local(
+    "test",
+    TestOptions,
+    "Check format, lint and import layers, then run the tests. Other arguments go to pytest.",
+    keeps_unknown_flags=True,
+    flag_error_code=2,
+)
+def main(options: TestOptions) -> int:
+    pytest_arguments = options.words
     selectors = _selector_flags(options)
     modes = [f"--{name}" for name in ("all", "long", "guest", "checks") if getattr(options, name)]
     if options.shard is not None:
         modes.append(f"--shard={options.shard}")
     exclusive = [*selectors[:1], *modes]
     if len(exclusive) > 1:
-        parser.error(f"{exclusive[0]} cannot go with {exclusive[1]}")
+        raise FlagError(f"{exclusive[0]} cannot go with {exclusive[1]}")
     if options.coverage and (options.checks or options.guest):
-        parser.error(f"--coverage cannot go with {modes[0]}")
+        raise FlagError(f"--coverage cannot go with {modes[0]}")
     if not (ROOT / "tests").is_dir():
         print("error: the tests are not installed; run ./mk8s test in a clone of the project", file=sys.stderr)
         return 1
@@ -106,11 +131,10 @@ def main(argv: list[str]) -> int:
 
     os.environ["PATH"] = os.pathsep.join([str(prerequisites.TOOLS), os.environ.get("PATH", os.defpath)])
     if options.guest:
-        size = "full" if options.guest is True else options.guest
-        command = _pytest(not options.skips, pytest_arguments, size)
+        command = _pytest(options.no_skips, pytest_arguments, options.guest)
         return _run(command, prerequisites.ensure(prerequisites.GUEST))
 
-    command = _pytest(not options.skips, [*selectors, *modes, *pytest_arguments])
+    command = _pytest(options.no_skips, [*selectors, *modes, *pytest_arguments])
     with coverage.measured() if options.coverage else contextlib.nullcontext():
         is_selection = selectors or any(map(_SELECTS.fullmatch, pytest_arguments))
         if is_selection and options.shard is None:
@@ -132,7 +156,7 @@ def _provide_older_kubectls() -> str:
     return ""
 
 
-def _selector_flags(options: argparse.Namespace) -> list[str]:
+def _selector_flags(options: TestOptions) -> list[str]:
     """Return the given flags that select test files, for pytest."""
     flags = [f"--{name}" for name in ("quick", "changed") if getattr(options, name)]
     if options.since is not None:

@@ -11,6 +11,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from minik8s.cli import root
 from minik8s.cli.envtest import assets
 from minik8s.cluster.state.home import Home
 from minik8s.util.host import system
@@ -121,7 +122,7 @@ def test_the_report_of_faults_reaches_a_suite_that_discards_the_servers_output(t
 
 def test_default_faults_are_those_of_watches_in_a_directory_of_their_own(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("MK8S_HOME", str(tmp_path))
-    assert assets.main([]) == assets.main(["--faults"]) == 0
+    assert root.run("envtest", []) == root.run("envtest", ["--faults"]) == 0
     plain, faulty = (Path(line, "kube-apiserver").read_text() for line in capsys.readouterr().out.splitlines())
     assert '"rates"' not in plain
     assert '"rates": {"delay": null, "close": null, "expire": null}' in faulty
@@ -141,8 +142,7 @@ def test_default_faults_are_those_of_watches_in_a_directory_of_their_own(tmp_pat
     ],
 )
 def test_unusable_fault_flags_are_rejected(flags, message, capsys):
-    with pytest.raises(SystemExit):
-        assets.main(flags)
+    assert root.run("envtest", flags) == 2
     assert message in capsys.readouterr().err
 
 
@@ -183,6 +183,6 @@ def test_help_does_not_list_flags_that_envtest_would_then_pass(tmp_path, mode, p
 
 def test_real_binaries_are_not_overwritten(tmp_path, capsys):
     (tmp_path / "kube-apiserver").write_bytes(b"\x7fELF")
-    assert assets.main(["--bin-dir", str(tmp_path)]) == 1
+    assert root.run("envtest", ["--bin-dir", str(tmp_path)]) == 1
     assert "choose another --bin-dir" in capsys.readouterr().err
     assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"\x7fELF"]

@@ -3,23 +3,29 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache
+from importlib.util import resolve_name
 from pathlib import Path
 
 import pytest
 
 from minik8s.cli.__main__ import main
 from minik8s.cli.cmd.help import distance, overview
-from minik8s.cli.flags import flags_of, parse
-from minik8s.cli.root import load
-from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, find, subcommands_of
-from minik8s.cli.table.diagnosis import WHY
-from minik8s.cli.table.tracing import TRACING
+from minik8s.cli.command import DECLARED
+from minik8s.cli.flaggroups import GlobalOptions
+from minik8s.cli.flags import declared_flags, parse
+from minik8s.cli.registry import GROUPS, MODULES, SUMMARIES, find, load, subcommands_of
 from tests.cli.conftest import KUBECTL, NEEDS_KNOWN_KUBECTL
 from tests.cli.pairs import outcomes, server, sockets
 from tests.conftest import REPOSITORY
 from tests.docs import reference
 
-OURS = [command for command in COMMANDS.values() if not command.takes_argv]
+
+def own_flags(name):
+    return declared_flags(load(name).options_type, beyond=GlobalOptions)
+
+
+def with_global_flags():
+    return [name for name in MODULES if not load(name).is_local]
 
 
 @pytest.mark.parametrize(
@@ -42,21 +48,17 @@ def test_global_flags_may_precede_the_command(given: str, meant: tuple[str, list
 def test_help_lists_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--help"]) == 0
     printed = capsys.readouterr().out
-    assert all(f"  {name} " in printed for name in COMMANDS if " " not in name)
+    assert all(f"  {name} " in printed for name in SUMMARIES if " " not in name)
 
 
 def test_every_command_has_help_and_an_implementation(capsys: pytest.CaptureFixture[str]) -> None:
-    for command in COMMANDS.values():
-        if command.name == "test":
-            continue
-        code: object
-        try:
-            code = main([*command.name.split(), "--help"])
-        except SystemExit as ended:  # `up` and similar commands parse their own arguments
-            code = ended.code
-        assert code == 0, command.name
-        assert f"mk8s {command.name}" in capsys.readouterr().out
-        assert not command.function or callable(load(command))
+    for name in SUMMARIES:
+        assert main([*name.split(), "--help"]) == 0, name
+        assert f"mk8s {name}" in capsys.readouterr().out
+    assert DECLARED.keys() == MODULES.keys()
+    assert [name for name in SUMMARIES if name not in MODULES and not subcommands_of(name)] == []
+    for name, module in MODULES.items():
+        assert load(name).function.__module__ == resolve_name(module, "minik8s.cli"), name
 
 
 #: Flags that some of our commands have and kubectl's lack or hide; and flags whose default differs.
@@ -90,11 +92,11 @@ SINCE_1_36 = {
 def test_overview_lists_each_command_once_and_the_everyday_ones_first() -> None:
     listed = re.findall(r"(?m)^  (\S+)  ", overview())
     assert listed[:3] == ["up", "apply", "get"]
-    assert sorted(listed) == sorted(name for name in COMMANDS if " " not in name)
+    assert sorted(listed) == sorted(name for name in SUMMARIES if " " not in name)
 
 
 def test_all_help_has_one_layout() -> None:
-    for name in COMMANDS:
+    for name in SUMMARIES:
         text = reference.printed(reference.run, name, ["--help"])
         assert f"\n\nUsage:\n  mk8s {name} " in text
         assert "show this help message" not in text
@@ -115,25 +117,25 @@ def flags_of_kubectl(name: str) -> dict[str, tuple[str, str]]:
 @NEEDS_KNOWN_KUBECTL
 def test_command_flags_match_kubectl() -> None:
     """Names, short forms and defaults must match, because users' scripts rely on them."""
-    without_counterpart = (*GROUPS["Local clusters"], *GROUPS["Federation"], *GROUPS["Scenarios"], *WHY, *TRACING)
-    without_counterpart += tuple(subcommands_of("kuberc"))
-    commands = [command for command in OURS if command.function and command not in without_counterpart]
+    without_counterpart = (*GROUPS["Local clusters"], *GROUPS["Federation"], *GROUPS["Scenarios"], "why", "trace")
+    without_counterpart += (*subcommands_of("kuberc"), *subcommands_of("trace"))
+    commands = [command for command in with_global_flags() if command not in without_counterpart]
     with ThreadPoolExecutor(4) as pool:
-        theirs = list(pool.map(flags_of_kubectl, [command.name for command in commands]))
+        theirs = list(pool.map(flags_of_kubectl, commands))
     for command, known in zip(commands, theirs, strict=True):
-        known.update(SINCE_1_36.get(command.name, {}))
-        for flag in flags_of(command.flags):
+        known.update(SINCE_1_36.get(command, {}))
+        for flag in own_flags(command):
             if flag.name in OTHERWISE or (flag.name in MORE and flag.name not in known):
                 continue
-            ours = (flag.short, flag.default.replace("[,]", "[]").strip("'"))
-            assert known.get(flag.name) == ours, f"{command.name} --{flag.name}"
-        lacking = known.keys() - {flag.name for flag in flags_of(command.flags)} - LACKING.get(command.name, set())
-        assert not lacking, command.name
+            ours = (flag.short, flag.shown_default.strip("'"))
+            assert known.get(flag.name) == ours, f"{command} --{flag.name}"
+        lacking = known.keys() - {flag.name for flag in own_flags(command)} - LACKING.get(command, set())
+        assert not lacking, command
 
 
 @pytest.mark.binary("kubectl")
 def test_global_flags_match_kubectl() -> None:
-    ours = {flag.name: flag.short for flag in flags_of(CONNECTION)}
+    ours = {flag.name: flag.short for flag in declared_flags(GlobalOptions)}
     theirs = {name: short for name, (short, _) in flags_of_kubectl("options").items()}
     assert {name: ours.get(name) for name in theirs if name not in LACKING["options"]} == {
         name: short for name, short in theirs.items() if name not in LACKING["options"]
@@ -147,9 +149,9 @@ def test_every_kubectl_command_exists() -> None:
         listed = text.partition("Available Commands:")[2].partition("Options:")[0].partition("Usage:")[0]
         return [f"{name} {word}" for word in re.findall(r"^  ([\w-]+) {2,}", listed, re.MULTILINE)]
 
-    heads = sorted({command.name.rpartition(" ")[0] for command in COMMANDS.values()} - {""})
+    heads = sorted({name.rpartition(" ")[0] for name in SUMMARIES} - {""})
     with ThreadPoolExecutor(4) as pool:
-        assert {name for found in pool.map(subcommands, heads) for name in found} <= COMMANDS.keys()
+        assert {name for found in pool.map(subcommands, heads) for name in found} <= SUMMARIES.keys()
 
 
 @pytest.mark.parametrize(
@@ -176,10 +178,12 @@ def test_error_without_a_cluster_suggests_mk8s_up(
 
 
 def test_every_command_accepts_global_flags_and_declares_no_duplicates() -> None:
-    for command in OURS:
-        own = [flag.name for flag in flags_of(command.flags)]
-        assert len(own) == len(set(own)), command.name
-        assert parse(flags_of(f"{CONNECTION}\n{command.flags}"), ["-n", "shop"]).namespace == "shop"
+    for command in with_global_flags():
+        own = own_flags(command)
+        assert len(own) == len({flag.name for flag in own}), command
+        letters = [flag.short for flag in declared_flags(load(command).options_type) if flag.short]
+        assert len(letters) == len(set(letters)), command
+        assert parse(load(command).options_type, ["-n", "shop"]).namespace == "shop"
 
 
 @pytest.mark.binary("kubectl")
@@ -187,13 +191,14 @@ def test_help_repeats_no_sentence_of_kubectls_help() -> None:
     def normalized(text: str) -> str:
         return " ".join(re.findall(r"[\w-]+", text.lower()))
 
-    commands = [command for command in COMMANDS.values() if command not in GROUPS["Local clusters"]]
+    commands = [command for command in SUMMARIES if command not in GROUPS["Local clusters"]]
     with ThreadPoolExecutor(2) as pool:
-        text = "\n".join(pool.map(kubectl_help, ["", "options", *(command.name for command in commands)]))
+        text = "\n".join(pool.map(kubectl_help, ["", "options", *commands]))
     theirs = {normalized(sentence) for sentence in re.split(r"\n|\. |  +", text)}
-    flags = flags_of("\n".join([CONNECTION, *(command.flags for command in commands)]))
-    ours = {*GROUPS, *(command.summary for command in commands), *(flag.help for flag in flags)}
-    ours |= {line.replace("mk8s", "kubectl") for command in commands for line in command.examples.split("\n")}
+    runnable = [command for command in commands if command in MODULES]
+    flags = [*declared_flags(GlobalOptions), *(flag for command in runnable for flag in own_flags(command))]
+    ours = {*GROUPS, *(SUMMARIES[command] for command in commands), *(flag.help for flag in flags)}
+    ours |= {line.replace("mk8s", "kubectl") for command in runnable for line in load(command).examples.split("\n")}
     assert not {sentence for sentence in ours if sentence.strip() and normalized(sentence) in theirs}
 
 
@@ -202,7 +207,10 @@ def test_short_commands_do_not_import_the_slow_modules():
 import sys
 before = set(sys.modules)
 from minik8s.cli.__main__ import main
-assert main(["get", "pods", "-o", "name"]) == main(["delete", "secret", "web", "--wait=false"]) == 0
+assert main(["get", "pods", "-o", "name"]) == 0
+from minik8s.cli.command import DECLARED
+assert list(DECLARED) == ["get"], list(DECLARED)  # no other command's module
+assert main(["delete", "secret", "web", "--wait=false"]) == 0
 slow = {"argparse", "asyncio", "dataclasses", "inspect", "orjson"} & sys.modules.keys() - before
 assert not slow, slow
 """

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli.flags import flags_of, parse
-from minik8s.cli.table import CONNECTION
+from minik8s.cli.flaggroups import GlobalOptions
+from minik8s.cli.flags import parse
 from minik8s.cli.util.environment import environment_with_context
 from minik8s.kubeclient.config.kubeconfig import Config
 
@@ -61,7 +61,7 @@ def test_plugin_gets_the_local_cluster_unless_kubeconfig_is_set(tmp_path: Path, 
 def test_editor_and_diff_get_the_selected_cluster(tmp_path: Path, monkeypatch, flags, variable, cluster) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("KUBECONFIG", variable)
-    with environment_with_context(parse(flags_of(CONNECTION), flags)) as variables:
+    with environment_with_context(parse(GlobalOptions, flags)) as variables:
         monkeypatch.setenv("KUBECONFIG", variables["KUBECONFIG"])
         assert Config.load().server == f"https://{cluster}.invalid"
 

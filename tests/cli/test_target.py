@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cli.__main__ import main
-from minik8s.cli.table import COMMANDS
+from minik8s.cli.registry import MODULES, load
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.providers.registry import provider_of
@@ -199,10 +199,10 @@ ARGUMENTS = {
 
 
 def api_commands():
-    for name, command in COMMANDS.items():
+    for name in MODULES:
         words = name.split()
         prefixes = [" ".join(words[:length]) for length in range(len(words), 0, -1)]
-        if command.function and not command.takes_argv and not {*prefixes} & {*WITHOUT_API}:
+        if not {*prefixes} & {*WITHOUT_API} and not load(name).is_local:
             arguments = next((ARGUMENTS[prefix] for prefix in prefixes if prefix in ARGUMENTS), "deployment web")
             yield name, [*words, *arguments.split()]
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli.table import COMMANDS
+from minik8s.cli.registry import MODULES, SUMMARIES
 from tests.cluster.machines.lan import Lan
 from tests.disks import ScratchDisk
 from tests.durability import writers
@@ -34,12 +34,12 @@ every_writer = pytest.mark.parametrize(
 
 
 def test_every_command_is_classified():
-    commands = {name for name, command in COMMANDS.items() if command.function}
+    commands = set(MODULES)
     exact = {*writers.WRITERS, *writers.EXPORTS, *writers.TRANSIENT, *writers.READ_ONLY, *writers.THROUGH_THE_API}
     exact |= {name for name, row in writers.SAME_WRITES.items() if row in writers.WRITERS}
     below = {name for name in commands if name.split()[0] in writers.THROUGH_THE_API - {"trace"}}
     assert commands - exact - below == set(), "add these to tests/durability/writers.py"
-    assert exact - COMMANDS.keys() == set()
+    assert exact - SUMMARIES.keys() == set()
 
 
 @every_writer

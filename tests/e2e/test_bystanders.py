@@ -15,7 +15,7 @@ import pytest
 import yaml
 
 from minik8s.cli.kind.main import COMMANDS as KIND_COMMANDS
-from minik8s.cli.table import COMMANDS
+from minik8s.cli.registry import MODULES
 from tests.e2e.running import LAUNCHER, Running
 
 
@@ -208,7 +208,7 @@ def bare_commands():
 
 
 def test_every_command_is_in_one_table():
-    commands = {name for name, command in COMMANDS.items() if command.function}
+    commands = set(MODULES)
     commands |= {f"kind {name}" for name in KIND_COMMANDS}
     lines = [step.line if isinstance(step, Refused) else step for step in STEPS]
     stepped = {max((name for name in commands if f"{line} ".startswith(f"{name} ")), key=len) for line in lines}

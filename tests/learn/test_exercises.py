@@ -13,7 +13,7 @@ from unittest import mock
 import pytest
 
 from minik8s.checkout import ROOT
-from minik8s.cli import root, table
+from minik8s.cli import registry, root
 from minik8s.cluster import ClusterError
 from minik8s.learn import grading
 from minik8s.learn.course import Course
@@ -100,7 +100,7 @@ def forked_commands(monkeypatch):
     def mk8s(lab, *arguments):
         if arguments[0] == "snapshot":  # runs before each exercise, and needs modules that only this process has
             with mock.patch.dict(os.environ, lab.environment), contextlib.redirect_stdout(io.StringIO()) as output:
-                assert root.run(*table.find(list(arguments))) == 0
+                assert root.run(*registry.find(list(arguments))) == 0
             return output.getvalue()
         process = forks.run([sys.executable, "-m", "minik8s.cli", *arguments], env=lab.environment)
         if process.returncode:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.cli import root
 from minik8s.testrunner import command
 from tests.waiting import eventually
 
@@ -106,5 +107,5 @@ def test_only_a_long_tier_installs_packages(monkeypatch, arguments, installs):
     monkeypatch.setenv("PATH", os.environ["PATH"])
     monkeypatch.setattr(command.prerequisites, "ensure", requests.append)
     monkeypatch.setattr(command, "_run", lambda *_, **__: 0)
-    assert command.main(arguments) == 0
+    assert root.run("test", arguments) == 0
     assert bool(requests) == installs

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.cli.local import joined_node, lifecycle
+from minik8s.cli.registry import find
 from minik8s.cli.root import run
-from minik8s.cli.table import find
 from minik8s.cluster.operations.images import catalog
 from minik8s.cluster.state.home import Home
 
@@ -92,5 +92,5 @@ def test_a_kuberc_does_not_change_the_apply_of_up(tmp_path, monkeypatch):
     monkeypatch.setattr("minik8s.cli.util.session.execute", lambda _, options: strategies.append(options.dry_run))
     mk8s("apply -f app.yaml")
     result = SimpleNamespace(home=Home("default", tmp_path))
-    lifecycle.apply_and_wait(SimpleNamespace(filename=["app.yaml"], wait=False), result, None, None)
+    lifecycle.apply_and_wait(SimpleNamespace(filename=["app.yaml"], no_wait=True), result, None, None)
     assert strategies == ["client", "none"]

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli.local import lifecycle, sudo
+from minik8s.cli.local import sudo
+from minik8s.cli.root import run
 from minik8s.cluster.state.home import Home
 
 
@@ -46,7 +47,7 @@ def test_without_sudo_roots_cluster_is_not_reported_absent(verb, tmp_path, monke
     monkeypatch.setattr(sudo, "_running_as", lambda uid: [Home("shop", Path("~root/.mk8s").expanduser())])
     monkeypatch.setenv("MK8S_COMMAND", "./mk8s")
     monkeypatch.setenv("MK8S_HOME", str(tmp_path))
-    assert getattr(lifecycle, verb)([]) == 1
+    assert run(verb, []) == 1
     assert capsys.readouterr().err.endswith(f"use: sudo ./mk8s {verb} --name shop\n")
     assert sudo.running_elsewhere("another", verb) == ""
 

@@ -1,4 +1,4 @@
-"""Derives from the command table which pairs must be compared, and packs them into few command lines.
+"""Derives from the commands' flags which pairs must be compared, and packs them into few command lines.
 
 A pair is two flags, or a flag and a way to name objects. A line stands for all its pairs only if they can take
 effect in it. So a pair that is refused gets a line of its own, and a flag that hides others counts only for its pairs.
@@ -10,8 +10,9 @@ from collections.abc import Callable, Iterator
 from itertools import combinations, product
 from typing import NamedTuple
 
-from minik8s.cli.flags import flags_of
-from minik8s.cli.table import COMMANDS, CONNECTION
+from minik8s.cli.flaggroups import GlobalOptions
+from minik8s.cli.flags import declared_flags
+from minik8s.cli.registry import load
 
 _FILES = "-f @/web.json | -f @/app | -f @/mixed.yaml | -k @/overlay"
 _OBJECTS = f"@/web | @ web db | @/absent @/locked @/web | @ | {_FILES}"
@@ -294,13 +295,14 @@ def _flags(command):
     paired = []
     alone = []
     is_offline = command.startswith(("config", "kuberc", "kustomize", "plugin")) and command != "config set-context"
-    namespace = "" if is_offline else "--namespace='': the only global flag that selects"
-    declared = CONNECTION if command == OVER_TLS else f"{COMMANDS[command].flags}\n{namespace}"
+    namespace = [] if is_offline else [GlobalOptions.namespace]  # the only global flag that selects
+    own = declared_flags(load(command).options_type, beyond=GlobalOptions)
+    declared = declared_flags(GlobalOptions) if command == OVER_TLS else [*own, *namespace]
     known = _GLOBAL_VALUES if command == OVER_TLS else _VALUES
-    for flag in flags_of(declared):
+    for flag in declared:
         if flag.name in _OURS.get(command, ()):
             continue
-        opposite = {"true": "false", "false": "true"}.get(flag.default)
+        opposite = {"true": "false", "false": "true"}.get(flag.shown_default)
         values = known.get(f"{command} {flag.name}") or known.get(flag.name) or opposite
         if values is None:
             raise LookupError(f"give --{flag.name} of {command} a value in tests/cli/pairs/lines.py")

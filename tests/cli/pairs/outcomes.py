@@ -15,7 +15,7 @@ from unittest import mock
 
 import yaml
 
-from minik8s.cli import root, table
+from minik8s.cli import registry, root
 from minik8s.kubeclient import rest, streams
 from minik8s.kubeclient.transport.wire import Response
 from tests.cli.pairs import callers, home, project, sockets
@@ -206,7 +206,7 @@ def _run(words, server):
         mock.patch("sys.stdin", io.TextIOWrapper(io.BytesIO(STDIN))),
         mock.patch.object(rest, "_transport", transport_type if server else rest._transport),
     ):
-        code = root.run(*table.find(words))
+        code = root.run(*registry.find(words))
         stdout.seek(0)
         stderr.seek(0)
         return code, stdout.read(), stderr.read()

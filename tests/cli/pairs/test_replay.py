@@ -2,7 +2,9 @@
 
 import pytest
 
-from minik8s.cli.table import COMMANDS
+from minik8s.cli import flags
+from minik8s.cli.command import DECLARED
+from minik8s.cli.registry import MODULES, load
 from tests.cli.pairs import intended, lines, outcomes
 
 
@@ -34,14 +36,19 @@ def test_every_pair_is_recorded(recording):
 
 
 def test_every_command_is_compared_or_has_a_reason():
-    others = {name for name, command in COMMANDS.items() if command.function and name not in lines.USAGES}
+    others = MODULES.keys() - lines.USAGES.keys()
     assert {name.split()[0] for name in others} == lines.NOT_COMPARED.keys()
 
 
 def test_a_new_flag_needs_a_comparison(recording, monkeypatch):
-    delete = COMMANDS["delete"]
-    monkeypatch.setitem(COMMANDS, "delete", delete._replace(flags=f"{delete.flags}\n--new=false: new"))
+    delete = load("delete")
+
+    def add(flag):
+        options_type = type("NewOptions", (delete.options_type,), {"new": flag})
+        monkeypatch.setitem(DECLARED, "delete", delete._replace(options_type=options_type))
+
+    add(flags.boolean("new"))
     assert {"--new=true", "--dry-run=server"} in lines.missing("delete", recording)
-    monkeypatch.setitem(COMMANDS, "delete", delete._replace(flags="--new='': new"))
+    add(flags.string("new"))
     with pytest.raises(LookupError, match="--new of delete"):
         lines.missing("delete", recording)

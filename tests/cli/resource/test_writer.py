@@ -34,7 +34,7 @@ def writes_directly(source):
 
 def test_only_the_writer_writes():
     folders = ("cmd", "describers", "generators", "printers", "resource", "util")
-    files = [CLI / "creation.py", *(file for folder in folders for file in (CLI / folder).rglob("*.py"))]
+    files = [file for folder in folders for file in (CLI / folder).rglob("*.py")]
     assert {str(file.relative_to(CLI)) for file in files if writes_directly(file.read_text())} == EXEMPT.keys()
 
 

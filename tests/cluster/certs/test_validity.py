@@ -8,8 +8,8 @@ import subprocess
 import pytest
 from cryptography import x509
 
-from minik8s.cli.flags import flags_of, parse
-from minik8s.cli.table import CONNECTION
+from minik8s.cli.flaggroups import GlobalOptions
+from minik8s.cli.flags import parse
 from minik8s.cli.util import session
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import certificates, keyfiles, validity
@@ -82,7 +82,7 @@ def test_a_command_that_cannot_connect_names_the_clock_instead_of_asking_whether
     pki = make(tmp_path)
     config = Config("https://api:6443", ca=pki.certificate("ca").read_bytes())
     monkeypatch.setattr("minik8s.cli.util.clientconfig.load_config", lambda *_: config)
-    options = parse(flags_of(CONNECTION), ["--kubeconfig=config"])
+    options = parse(GlobalOptions, ["--kubeconfig=config"])
     assert "is the cluster up?" in session.format_error(ConnectError("refused"), options)
     clock = jump(monkeypatch, -1)
     message = session.format_error(ConnectError("certificate is not yet valid"), options)

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.cli.local import doctor
+from minik8s.cli import root
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.compose import provision
@@ -553,7 +553,7 @@ def test_doctor_reports_the_fallback_to_compose(monkeypatch, capsys, check, has_
     monkeypatch.setattr(hostchecks, "run", lambda host: [(check, hostchecks.Finding("no", fatal=True))])
     monkeypatch.setattr(placement, "_lacks_user_namespaces", lambda: True)
     monkeypatch.setattr(provision, "is_possible", lambda options: has_compose)
-    assert doctor.main([]) == code
+    assert root.run("doctor", []) == code
     assert summary in capsys.readouterr().out.splitlines()[-1]
 
 

@@ -73,7 +73,7 @@ def test_mk8s_with_spares_its_own_commands_and_says_that_nothing_struck(tmp_path
 def test_mk8s_with_reports_the_faults_of_a_failed_command(tmp_path):
     (tmp_path / "my script.py").write_text(SCRIPT)
     mk8s = [sys.executable, "-P", "-m", "minik8s"]
-    done = run([*mk8s, "with", "--faults", "7", "--nodes=0", "--", sys.executable, "my script.py"], tmp_path)
+    done = run([*mk8s, "with", "--faults=7", "--nodes=0", "--", sys.executable, "my script.py"], tmp_path)
     assert done.returncode == 1, done.stderr
     assert "timeout  script: create ConfigMap default: applied, but 504 Timeout" in done.stderr
     assert re.search(r"injected with seed 7\n  script: .*1 timeout", done.stderr)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli.local import lifecycle
+from minik8s.cli import root
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import ipv6, ports
 from minik8s.cluster.machines import tokens
@@ -105,17 +105,17 @@ def test_flags_override_the_configuration_also_when_zero(flags, expected, tmp_pa
         "{kind: Cluster, apiVersion: kind.x-k8s.io/v1alpha4, name: filed, apiservers: 2,"
         " nodes: [{name: a}, {name: b}], networking: {apiServerPort: 7443}}"
     )
-    assert lifecycle.up(["--config", str(file), *flags]) == 1
+    assert root.run("up", ["--config", str(file), *flags]) == 1
     assert capsys.readouterr().err.startswith(f"error: {expected}")
 
 
 def test_the_dry_run_of_a_new_cluster_creates_nothing(tmp_path, monkeypatch, capfd) -> None:
     monkeypatch.setattr(signal, "signal", lambda *_: None)
     monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
-    assert lifecycle.up(["--dry-run", "--nodes=0"]) == 0
+    assert root.run("up", ["--dry-run", "--nodes=0"]) == 0
     phases = " ".join(re.findall(r"(\S+): would ", capfd.readouterr().out))
     assert phases.endswith("directory supervisor addresses network certificates nodes processes wait")
-    assert lifecycle.up(["--dry-run", "--nodes=0", "--api-port=70000"]) == 1
+    assert root.run("up", ["--dry-run", "--nodes=0", "--api-port=70000"]) == 1
     assert "use 1 to 65535" in capfd.readouterr().err
     assert not list(tmp_path.iterdir())
 
@@ -140,7 +140,7 @@ def test_a_moved_cluster_is_not_claimed_by_a_dry_run_or_before_a_refusal(flag, c
     stored_spec("former", nodes=0, bridged=False).save(former)
     moved = former.path.rename(tmp_path / "default")
 
-    assert lifecycle.up([flag]) == code
+    assert root.run("up", [flag]) == code
 
     assert ("claim: would" in capsys.readouterr().out) == (flag == "--dry-run")
     assert origin.former(moved) == str(former.path)
