@@ -11,7 +11,7 @@ from minik8s.addons.ingress.backends import Address
 from minik8s.addons.ingress.exchange import LAST_CHUNK, ClientConnection, Exchange
 from minik8s.net import relay
 from minik8s.net.http1.parser import CHUNKED, NGINX_RESPONSES, UNTIL_CLOSE, BadHead, Parser
-from minik8s.net.tls import servercerts
+from minik8s.net.tls import unverified
 
 CONNECT_SECONDS = 3.0
 #: Default timeout for a backend to begin its response.
@@ -24,7 +24,7 @@ _SWITCHING_PROTOCOLS = 101
 _NO_CONTENT = 204
 _BODILESS_STATUSES = (_SWITCHING_PROTOCOLS, _NO_CONTENT, 304)
 #: HTTPS backends mostly have self-signed certificates, which name no pod IP.
-_unverified = cache(servercerts.unverified)
+_unverified = cache(unverified.context)
 
 
 class Expiring(Protocol):
