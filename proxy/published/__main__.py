@@ -9,6 +9,7 @@ relays both ways: NodePorts listen on 127.0.0.1, and outbound traffic leaves thr
 
 import asyncio
 import contextlib
+import itertools
 import os
 import re
 import socket
@@ -36,10 +37,11 @@ from minik8s.util.world import enter
 
 #: By then the NodePorts have taken the listeners that they inherit.
 _INHERITANCE_SECONDS = 30.0
-_MAPPING = re.compile(r"(tcp|udp):([\d.]+):(\d+):([\d.]+:\d+(?:\|[\d.]+:\d+)*)")
+_MAPPING = re.compile(r"(tcp|udp):([\d.]+):(\d+):([\d.]+:\d+(?:\+[\d.]+:\d+)*(?:\|[\d.]+:\d+)*)")
 
-#: A port mapping: the protocol, the host's address and port, and the targets to try in order.
-Way = tuple[str, str, int, tuple[tuple[str, int], ...]]
+#: A port mapping: the protocol, the host's address and port, the targets to try in order, and how many of the first
+#: of those take turns.
+Way = tuple[str, str, int, tuple[tuple[str, int], ...], int]
 
 
 def _parse_mappings(text: str) -> tuple[Way, ...]:
@@ -49,8 +51,9 @@ def _parse_mappings(text: str) -> tuple[Way, ...]:
         if match is None:
             raise ValueError(f"{part!r} is not like tcp:127.0.0.1:8080:10.64.0.11:30080")
         protocol, address, host_port, targets = match.groups()
-        pairs = [target.split(":") for target in targets.split("|")]
-        mappings.append((protocol, address, int(host_port), tuple((ip, int(port)) for ip, port in pairs)))
+        pairs = [target.split(":") for target in re.split("[|+]", targets)]
+        endpoints = tuple((ip, int(port)) for ip, port in pairs)
+        mappings.append((protocol, address, int(host_port), endpoints, targets.count("+") + 1))
     return tuple(mappings)
 
 
@@ -58,7 +61,7 @@ def _parse_mappings(text: str) -> tuple[Way, ...]:
 class Options(Serving, Logging):
     ways: tuple[Way, ...] = flag(
         "",
-        "comma-separated protocol:address:port:node:port mappings; append |node:port for a fallback target",
+        "comma-separated protocol:address:port:node:port mappings; append +node:port to balance, |node:port to fall back",
         name="publish",
         read=_parse_mappings,
     )
@@ -70,10 +73,16 @@ class Options(Serving, Logging):
 
 
 class _InOrder(Balancer):
-    """A balancer that always tries endpoints in their given order, instead of round robin."""
+    """A balancer that tries endpoints in their given order, except that the first ``peers`` take turns."""
+
+    def __init__(self, peers: int) -> None:
+        super().__init__(time.monotonic)
+        self._peers = peers
+        self._turns = itertools.cycle(range(peers))
 
     def choices(self, client_ip: str) -> list[Endpoint]:
-        return list(self._endpoints)
+        start = next(self._turns)
+        return [*self._endpoints[start : self._peers], *self._endpoints[:start], *self._endpoints[self._peers :]]
 
 
 class _FromFile(Balancer):
@@ -102,8 +111,9 @@ def _relay(
     backends_file: str = "",
     connections: Connections | None = None,
     source_ranges: tuple[str, ...] = (),
+    peers: int = 1,
 ) -> TcpRelay | UdpRelay:
-    balancer = _FromFile(backends_file) if backends_file else _InOrder(time.monotonic)
+    balancer = _FromFile(backends_file) if backends_file else _InOrder(peers)
     balancer.update([Endpoint(*t, local=True, ready=True, serving=True, terminating=False) for t in targets], 0)
     chooser = Restricted(balancer, source_ranges)
     if protocol == "udp":
@@ -143,8 +153,8 @@ async def _serve(options: Options, connections: Connections | None) -> None:
         relays += await egress.start_egress(network, options.way_out, connections)
         listener = await network.listen(socket.SOCK_STREAM, options.bind_address, options.secure_port)
     try:
-        for protocol, address, port, targets in options.ways:
-            relay = _relay(protocol, targets, options.backends_file, connections)
+        for protocol, address, port, targets, peers in options.ways:
+            relay = _relay(protocol, targets, options.backends_file, connections, peers=peers)
             relays.append(relay)
             await relay.start(address, port)
         await server.start(listener)

@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from minik8s.proxy.published.__main__ import Options, _relay, main, run
+from minik8s.proxy.published.__main__ import Options, _parse_mappings, _relay, main, run
 from tests.ports import free_ports
 from tests.waiting import connected
 
@@ -34,8 +34,8 @@ async def test_tcp_and_udp_are_relayed_to_the_first_reachable_target() -> None:
         for one in (node, client):
             one.settimeout(30)
         ways = (
-            ("tcp", "127.0.0.1", tcp, (("127.0.0.1", nobody), ("127.0.0.1", there))),
-            ("udp", "127.0.0.1", udp, (("127.0.0.1", node.getsockname()[1]),)),
+            ("tcp", "127.0.0.1", tcp, (("127.0.0.1", nobody), ("127.0.0.1", there)), 1),
+            ("udp", "127.0.0.1", udp, (("127.0.0.1", node.getsockname()[1]),), 1),
         )
         running = asyncio.create_task(run(Options(ways=ways, secure_port=health)))
         try:
@@ -54,6 +54,13 @@ async def test_tcp_and_udp_are_relayed_to_the_first_reachable_target() -> None:
             running.cancel()
             await asyncio.gather(running, return_exceptions=True)
             server.close()
+
+
+def test_balanced_targets_take_turns_before_the_fallback():
+    [(protocol, _, _, targets, peers)] = _parse_mappings("tcp:127.0.0.1:80:10.0.0.1:80+10.0.0.2:80|10.0.0.9:80")
+    balancer = _relay(protocol, targets, peers=peers)._balancer
+    orders = ["".join(endpoint.ip[-1] for endpoint in balancer.choices("127.0.0.1")) for _ in range(3)]
+    assert orders == ["129", "219", "129"]
 
 
 def test_backends_follow_their_file_and_survive_its_replacement(tmp_path):

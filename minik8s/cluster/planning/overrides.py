@@ -115,10 +115,15 @@ def _external_serving_flags(plan: Plan, hosts: list[str], home: Home) -> list[st
 
 def _publisher(spec: Spec, published: Sequence[PortMapping]) -> Process:
     """Return the process that forwards all published host ports to nodes."""
+    by_listener: dict[tuple[str, str, int], list[PortMapping]] = {}
+    for mapping in published:
+        by_listener.setdefault(mapping.listener, []).append(mapping)
     forwards = []
-    for protocol, address, port, node, target in published:
+    for (protocol, address, port), mappings in by_listener.items():
+        target = mappings[0].node_port
         if isinstance(spec.network, Bridged) or port != target:  # otherwise the node's port already is the host's
-            backends = [f"{spec.node_address(node)}:{target}", *_ingress(spec, protocol, target)]
+            nodes = dict.fromkeys(f"{spec.node_address(mapping.node)}:{target}" for mapping in mappings)
+            backends = ["+".join(nodes), *_ingress(spec, protocol, target)]
             forwards.append(f"{protocol}:{address}:{port}:{'|'.join(backends)}")
     health_port = spec.port("published")
     flags = (f"--publish={','.join(forwards)}", f"--secure-port={health_port}")

@@ -19,13 +19,20 @@ from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
 
 
 class PortMapping(NamedTuple):
-    """A port of the machine that leads to a port of a node. A ``port`` below 1 asks for a free one."""
+    """A port of the machine that leads to a port of a node. A ``port`` below 1 asks for a free one.
+
+    Mappings that differ only in their node share the port: its connections are balanced over those nodes.
+    """
 
     protocol: str
     address: str
     port: int
     node: str
     node_port: int
+
+    @property
+    def listener(self) -> tuple[str, str, int]:
+        return self.protocol, self.address, self.port
 
 
 @dataclass_transform(kw_only_default=True)
@@ -200,10 +207,10 @@ class ClusterConfig(_Sparse):
     def load(stored: Mapping[str, Any]) -> "ClusterConfig":
         config = ClusterConfig(**{_NAMES[key]: value for key, value in stored.items() if key in _NAMES})
         if config.published:
-            config.published = [PortMapping(*mapping) for mapping in config.published]
+            config.published = _load_published(stored["published"], stored.get(_BALANCED, []))
         if "joined" in stored:
             config.joined = _load_joined(stored["joined"])
-        if unknown := {key: value for key, value in stored.items() if key not in _NAMES}:
+        if unknown := {key: value for key, value in stored.items() if key not in _NAMES and key != _BALANCED}:
             config.unknown = unknown
         return config
 
@@ -211,7 +218,7 @@ class ClusterConfig(_Sparse):
         """Return the stored form, which shares its lists and dictionaries with this object."""
         stored = {stored_key(name): value for name, value in vars(self).items() if name != "unknown"}
         if self.published:
-            stored["published"] = [list(mapping) for mapping in self.published]
+            stored |= _save_published(self.published)
         if self.joined:
             stored["joined"] = _save_joined(self.joined)
         return {**self.unknown, **stored}
@@ -244,6 +251,8 @@ _KEYS = {
     if name != "unknown"
 }
 _NAMES = {key: name for name, key in _KEYS.items()}
+#: The further nodes of a published port. They have a key of their own, because 0.7.0 would bind the port for each.
+_BALANCED = "published-balanced"
 #: Stored key -> field of :class:`Joined`.
 _JOINED = {
     "server": "server",
@@ -261,6 +270,23 @@ _JOINED = {
 def stored_key(name: str) -> str:
     """Return the key of a setting in the stored form."""
     return _KEYS[name]
+
+
+def _load_published(first: list[list[Any]], further: list[list[Any]]) -> list[PortMapping]:
+    """Skip the ``further`` nodes of a port that an earlier release has changed since."""
+    mappings = [PortMapping(*mapping) for mapping in first]
+    ports = {mapping._replace(node="") for mapping in mappings}
+    return mappings + [each for each in map(PortMapping._make, further) if each._replace(node="") in ports]
+
+
+def _save_published(mappings: Sequence[PortMapping]) -> dict[str, list[list[Any]]]:
+    stored: dict[str, list[list[Any]]] = {}
+    seen = set()
+    for mapping in mappings:
+        stored.setdefault(_BALANCED if mapping.listener in seen else "published", []).append(list(mapping))
+        if mapping.port > 0:
+            seen.add(mapping.listener)
+    return stored
 
 
 def _load_joined(stored: Mapping[str, Any]) -> Worker | JoinedControlPlane:

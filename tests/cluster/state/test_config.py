@@ -46,6 +46,15 @@ def test_a_spec_is_saved_as_it_was_loaded(settings):
     assert Spec.from_dict(stored).as_dict() == stored
 
 
+def test_the_further_nodes_of_a_port_are_stored_apart_and_go_with_it():
+    config = ClusterConfig(published=[PortMapping("tcp", "127.0.0.1", 8080, node, 80) for node in "ab"])
+    stored = config.save()
+    assert stored["published"] == STORED["published"]  # which is all that 0.7.0 reads
+    assert ClusterConfig.load(stored) == config
+    changed = {"published": [["tcp", "127.0.0.1", 8081, "a", 80]]}
+    assert ClusterConfig.load(stored | changed).save() == changed
+
+
 def test_a_default_is_not_stored():
     config = ClusterConfig(subnet="10.1.0.0/16")
     del config.subnet

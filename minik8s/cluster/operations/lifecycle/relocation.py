@@ -18,7 +18,6 @@ from minik8s.cluster.planning import federation
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import inventory, origin
-from minik8s.cluster.state.config import PortMapping
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
@@ -192,11 +191,14 @@ def _republish(spec: Spec, progress: Progress) -> None:
     """Move the published ports, which the original needs."""
     published = list(spec.config.published)
     taken = {mapping.port for mapping in published}
-    for index, (protocol, address, port, node, target) in enumerate(published):
-        new_port = ports.choose(port, taken)
-        taken.add(new_port)
-        published[index] = PortMapping(protocol, address, new_port, node, target)
-        progress.note(f"host port {port} is the original's: port {target} of {node} is published on {new_port}")
+    moved: dict[tuple[str, str, int], int] = {}
+    for index, mapping in enumerate(published):
+        if mapping.listener not in moved:
+            new_port = moved[mapping.listener] = ports.choose(mapping.port, taken)
+            taken.add(new_port)
+            target = f"port {mapping.node_port} of {mapping.node}"
+            progress.note(f"host port {mapping.port} is the original's: {target} is published on {new_port}")
+        published[index] = mapping._replace(port=moved[mapping.listener])
     if published:
         spec.config.published = published
 

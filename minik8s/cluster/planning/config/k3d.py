@@ -21,6 +21,7 @@ _MAX_NODES = 100
 _HIGHEST_PORT = 65535
 #: Each published port takes a socket of one process. This covers all NodePorts.
 _MAX_PORTS = 3000
+_NODE_PORTS = range(30000, 32768)
 _KNOWN = {"apiVersion", "kind", "metadata", "name", "servers", "agents", "ports", "kubeAPI", "options"}
 #: Fields that say only how k3d itself runs its containers.
 _INSTALLATION = ("network", "subnet", "token", "options.k3d", "options.kubeconfig", "options.runtime.labels")
@@ -137,19 +138,26 @@ def _integer(value: Any, field: str, minimum: int, maximum: int) -> int:
 
 
 def _publish(port: dict[str, Any], nodes: list[_Node], servers: int) -> list[str]:
-    """Add an entry of ``ports`` to the first node that it selects. Return a note if k3d would use others too."""
+    """Add an entry of ``ports`` to the nodes that it selects. Return a note if k3d's load balancer would do more."""
     text = port["port"]
     filters = [str(node_filter) for node_filter in port.get("nodeFilters") or []]
-    selected = _filter_nodes(nodes, servers, filters) if filters else nodes[:1]
-    if not selected:
+    selected = _filter_nodes(nodes, servers, filters)
+    if not filters or any(node_filter.startswith("loadbalancer") for node_filter in filters):
+        selected = nodes
+    elif not selected:
         raise ValueError(f"port {text}: the node filters {', '.join(filters)} select no node")
-    if len(selected) > 1 and any(node_filter.endswith(":direct") for node_filter in filters):
+    elif len(selected) > 1 and any(node_filter.endswith(":direct") for node_filter in filters):
         raise ValueError(f"port {text}: a direct mapping takes one node, and its filters select {len(selected)}")
-    selected[0]["extraPortMappings"] += _mappings(text)
-    if len(selected) == 1:
+    mappings = _mappings(text)
+    # A datagram gets no refusal after which to try the next node, and the relay has its targets in one argument.
+    is_balanced = mappings[0]["protocol"] != "udp" and len(mappings) * len(selected) <= _MAX_PORTS
+    for node in selected if is_balanced else selected[:1]:
+        node["extraPortMappings"] += mappings
+    if is_balanced or len(selected) == 1 or all(mapping["containerPort"] in _NODE_PORTS for mapping in mappings):
         return []
-    remedy = "name one node, such as server:0; a NodePort there reaches the pods of all"
-    return [Unapplied(f"port {text} would go to {selected[0]['name']} alone, as there is no load balancer: {remedy}")]
+    limit = f"only TCP is balanced, with at most {_MAX_PORTS} ports on all nodes together"
+    remedy = "name one node, such as server:0, or map NodePorts"
+    return [Unapplied(f"port {text} would go to {selected[0]['name']} alone, as {limit}: {remedy}")]
 
 
 def _mappings(text: Any) -> list[dict[str, Any]]:
@@ -177,15 +185,16 @@ def _port_range(ports: str, text: str) -> range:
 def _filter_nodes(nodes: list[_Node], servers: int, filters: list[Any]) -> list[_Node]:
     """Return the nodes that k3d node filters select, such as ``server:0``, ``agent:0-1:proxy`` or ``agent:*``.
 
-    The first ``servers`` items of ``nodes`` are the servers. ``loadbalancer`` selects the first node, since minik8s
-    has no load balancer container.
+    The first ``servers`` items of ``nodes`` are the servers. ``loadbalancer`` is no node.
     """
-    groups = {"server": nodes[:servers], "agent": nodes[servers:], "loadbalancer": nodes[:1], "all": nodes}
+    groups = {"server": nodes[:servers], "agent": nodes[servers:], "all": nodes}
     selected: dict[str, _Node] = {}
     for text in filters:
         match = _FILTER.fullmatch(str(text))
         if match is None or (match["group"] in ("server", "agent") and not match["subset"]):
             raise ValueError(f"node filter {text!r} is not like server:0, agent:0-1, agent:* or loadbalancer")
+        if match["group"] == "loadbalancer":
+            continue
         group = groups[match["group"]]
         for index in _indexes(match["subset"] or "*", len(group)):
             if index >= len(group):

@@ -35,6 +35,7 @@ def read(file: Path, kubernetes_version: str = "", kind_version: str = "") -> tu
     if k3d.is_k3d_config(document.value):
         translation, notes = k3d.translated(document.value, str(file))
         config = _validate(translation, None, file)  # line numbers do not apply to the translation
+        config.balance_ports()
     else:
         _restore_strings(document.value, reader.document(data, str(file), reader.VERBATIM).value)
         config = _validate(document.value, document, file)

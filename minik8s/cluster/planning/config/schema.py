@@ -274,6 +274,7 @@ class Cluster(_Model):
     containerdConfigPatches: list[str] = []
     containerdConfigPatchesJSON6902: list[str] = []
 
+    _balances_ports: bool = PrivateAttr(default=False)
     _foreign: set[str] = PrivateAttr(default_factory=set)
     _component_patches: list[dict[str, Any]] = PrivateAttr(default_factory=list)
 
@@ -301,6 +302,14 @@ class Cluster(_Model):
             if str(value).lower() not in ("true", "false") and not is_bare_api:
                 raise ValueError(f"{name} must be true or false, not {value!r}")
         return switches
+
+    @property
+    def balances_ports(self) -> bool:
+        """Whether several nodes may have the same port mapping, as behind k3d's load balancer."""
+        return self._balances_ports
+
+    def balance_ports(self) -> None:
+        self._balances_ports = True
 
     @property
     def foreign(self) -> set[str]:

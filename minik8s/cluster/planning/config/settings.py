@@ -59,7 +59,7 @@ def from_config(config: Cluster, cluster: str, folder: Path) -> ClusterConfig:
     result.registrations = registrations
     result.flags = {name: arguments for name, arguments in flags.items() if arguments}
     result.replaced_flags = _replaced_flags(config)
-    result.published = _published(nodes, names)
+    result.published = _published(nodes, names, may_balance=config.balances_ports)
     if config.networking.kubeProxyMode in KERNEL_MODES:  # kindfields has a note for none
         result.proxy_mode = config.networking.kubeProxyMode
     else:
@@ -227,20 +227,26 @@ def _flags(values: dict[str, str], folder: Path) -> list[str]:
     return arguments
 
 
-def _published(nodes: list[Node], names: list[str]) -> list[PortMapping]:
-    """Return the nodes' port mappings. Raises ClusterError if two have the same host port."""
+def _published(nodes: list[Node], names: list[str], *, may_balance: bool) -> list[PortMapping]:
+    """Return the nodes' port mappings. Raises ClusterError if two have the same host port, and are not balanced."""
     mappings = []
+    balanced = []
+    first_nodes: dict[PortMapping, str] = {}
     taken: dict[tuple[str, int], set[str]] = {}
     for name, node in zip(names, nodes, strict=True):
         for port in node.extraPortMappings:
             address = str(port.listenAddress)
+            mapping = PortMapping(port.protocol.lower(), address, port.hostPort, name, port.containerPort)
+            if may_balance and first_nodes.setdefault(mapping._replace(node=""), name) != name:
+                balanced.append(mapping)
+                continue
             others = taken.setdefault((port.protocol, port.hostPort), set())
             overlaps = bool(others) and (address in others or "0.0.0.0" in {address, *others})
             if port.hostPort > 0 and overlaps:
                 raise ClusterError(f"host port {port.hostPort} is mapped twice: give each a listenAddress of its own")
             others.add(address)
-            mappings.append(PortMapping(port.protocol.lower(), address, port.hostPort, name, port.containerPort))
-    return mappings
+            mappings.append(mapping)
+    return mappings + balanced
 
 
 def _hosts(config: Cluster) -> Iterator[str]:

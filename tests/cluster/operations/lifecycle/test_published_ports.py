@@ -41,6 +41,7 @@ def test_the_chosen_port_is_named_once_the_cluster_is_up(tmp_path, monkeypatch):
 
 
 def test_a_copy_leaves_the_host_ports_to_its_original():
-    spec = stored_spec("copy", settings={"published": [["tcp", "127.0.0.1", 8080, "node-1", 80]]})
+    spec = stored_spec("copy", nodes=2)
+    spec.config.published = [PortMapping("tcp", "127.0.0.1", 8080, node, 80) for node in spec.node_names]
     relocation._republish(spec, Progress(quiet=True))
-    assert spec.config.save() == {"published": [["tcp", "127.0.0.1", 8081, "node-1", 80]]}
+    assert spec.config.published == [PortMapping("tcp", "127.0.0.1", 8081, node, 80) for node in spec.node_names]

@@ -9,7 +9,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
 from minik8s.cluster.planning.config import loader, settings
 from minik8s.cluster.unsupported import Unapplied
-from tests.cluster.planning.config.files import read
+from tests.cluster.planning.config.files import planned, read
 
 
 @pytest.mark.parametrize(
@@ -196,21 +196,33 @@ def test_k3d_configuration_is_translated_to_settings(tmp_path: Path) -> None:
     ]
 
 
+def test_k3ds_load_balancer_leads_to_every_node_and_then_to_the_ingress_controller(tmp_path):
+    found = settings.from_config(read(tmp_path, K3D)[0], "shop", tmp_path).save()
+    balanced = "tcp:127.0.0.1:8080:10.64.0.11:80+10.64.0.12:80+10.64.0.13:80|10.64.0.10:80"
+    assert planned(found)["published"][0] == f"--publish={balanced},udp:0.0.0.0:8090:10.64.0.13:30090"
+
+
+K3D_NODES = ("server-0", "agent-0", "agent-1", "agent-2")
+
+
 @pytest.mark.parametrize(
     ("port", "filters", "published", "notes"),
     [
         ("31000-31001:30000-30001", "server:0", [[31000, "server-0", 30000], [31001, "server-0", 30001]], 0),
         ("80:80", "agent:1:proxy", [[80, "agent-1", 80]], 0),
         ("80:80", "agents:2:direct", [[80, "agent-2", 80]], 0),
-        ("80:80", "agent:*", [[80, "agent-0", 80]], 1),
-        ("80:80", "agent:1-", [[80, "agent-1", 80]], 1),
-        ("80:80", "loadbalancer:0:proxy", [[80, "server-0", 80]], 0),
+        ("80:80", "agent:1-", [[80, "agent-1", 80], [80, "agent-2", 80]], 0),
+        ("80:80", "loadbalancer:0:proxy", [[80, node, 80] for node in K3D_NODES], 0),
+        ("80:80", "", [[80, node, 80] for node in K3D_NODES], 0),
+        ("53:53/udp", "loadbalancer", [[53, "server-0", 53]], 1),
+        ("53:30053/udp", "loadbalancer", [[53, "server-0", 30053]], 0),
+        ("1000-1999:1000-1999", "loadbalancer", [[port, "server-0", port] for port in range(1000, 2000)], 1),
     ],
 )
 def test_k3d_port_ranges_and_node_filters(tmp_path, port, filters, published, notes):
-    text = f"apiVersion: k3d.io/v1alpha5\nagents: 3\nports: [{{port: '{port}', nodeFilters: ['{filters}']}}]"
+    text = f"apiVersion: k3d.io/v1alpha5\nagents: 3\nports: [{{port: '{port}', nodeFilters: {filters.split()}}}]"
     config, found_notes = read(tmp_path, text)
-    found = settings.from_config(config, "a", tmp_path).save()["published"]
+    found = settings.from_config(config, "a", tmp_path).published
     assert [[host, node.removeprefix("k3d-default-"), target] for _, _, host, node, target in found] == published
     assert [type(note) for note in found_notes] == [Unapplied] * notes
 

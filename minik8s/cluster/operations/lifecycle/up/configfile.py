@@ -197,9 +197,10 @@ def _check_names(options: UpOptions, existing: list[str]) -> None:
 
 def _check_ports(options: UpOptions, already_published: Sequence[PortMapping]) -> None:
     """Raise ClusterError if a TCP port to publish is in use by anything but this cluster."""
+    ours = {mapping.listener for mapping in already_published}
     for mapping in options.config.published:
         protocol, address, port, node, target = mapping
-        is_new = port > 0 and protocol == "tcp" and mapping not in already_published
+        is_new = port > 0 and protocol == "tcp" and mapping.listener not in ours
         if is_new and not ports.is_free(port) and not ports.can_bind(address, port):
             raise ClusterError(
                 f"host port {port}, mapped to port {target} of {node}, is in use by {ports.holder(port)}"
