@@ -1,6 +1,5 @@
 """The commands that the services of ``docker-compose.yml`` run besides the components.
 
-folder /pods: print the host path of the volume mounted at /pods.
 node: prepare a node's container, and become its kubelet.
 admin: write the kubeconfig, route to the pods, report when they can run, and remove them at the end.
 reap: remove the pods and relays once a killed stack has stopped.
@@ -12,14 +11,10 @@ import sys
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from minik8s.cluster.providers.compose.containers import host_path_of
-
 
 def main(argv: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m minik8s.cluster.composed", description=__doc__, allow_abbrev=False)
     commands = parser.add_subparsers(dest="command", required=True)
-    folder = commands.add_parser("folder")
-    folder.add_argument("path")
     node_parser = commands.add_parser("node")
     node_parser.add_argument(
         "--pods", required=True, type=Path, help="where the kubelets' root directories are mounted"
@@ -54,9 +49,7 @@ def main(argv: list[str] | None = None) -> int:
     wait.add_argument("--ready-file", required=True, type=Path, help="a file to create once the node is ready")
     options = parser.parse_args(argv)
     # Five of these commands run during a start, so each imports only its own module.
-    if options.command == "folder":
-        print(host_path_of(options.path))
-    elif options.command == "node":
+    if options.command == "node":
         from minik8s.cluster.providers.compose import node
 
         node.run(options)

@@ -7,6 +7,7 @@ cluster to its host. Node networks, pods and NodePorts stay local unless ``extra
 
 from pathlib import Path
 
+from minik8s.cluster.certs.kubeconfig import Access, release, render, update
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -18,14 +19,13 @@ def kubeconfig(home: Home, spec: Spec) -> Path | None:
     file = home.path / "kubeconfig-remote"
     if not spec.config.hosts and not file.is_symlink() and not file.exists():
         return None
-    from minik8s.cluster.certs import kubeconfig
     from minik8s.cluster.certs.certificates import Pki
 
     if not spec.config.hosts:
-        if not kubeconfig.release(home, file):
+        if not release(home, file):
             file.unlink()
         return None
 
     server = spec.api_url(host=spec.config.hosts[0])
-    kubeconfig.update(file, kubeconfig.render(kubeconfig.Access(spec.name, server, "admin", "admin"), Pki(home.pki)))
+    update(file, render(Access(spec.name, server, "admin", "admin"), Pki(home.pki)))
     return file

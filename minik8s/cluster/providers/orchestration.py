@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -22,6 +23,10 @@ class Orchestrator(ABC):
     title: str
 
     @abstractmethod
+    def is_possible(self, options: UpOptions) -> bool:
+        """Return whether it is installed, can run such a cluster, and can reach its engine."""
+
+    @abstractmethod
     def desired_spec(self, options: UpOptions, home: Home, stored: Spec | None) -> Spec:
         """Return ``stored`` with the options, or a new spec. Raises ClusterError for what it cannot run."""
 
@@ -33,6 +38,14 @@ class Orchestrator(ABC):
 
         Raises ClusterError for what it cannot run. ``has_image`` says that the user has chosen a node image.
         """
+
+    @abstractmethod
+    def restore(self, file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> "Restore":
+        """Return the restore of a backup, whose header has this ``shape`` from :meth:`Volumes.backup_header`."""
+
+    @abstractmethod
+    def volumes(self, home: Home) -> "Volumes":
+        """Return the volumes that make up ``home``. Call beside them."""
 
 
 class Edits(ABC):

@@ -4,6 +4,7 @@ from ipaddress import ip_address
 
 from minik8s.cluster.host.networking import network, ports
 from minik8s.cluster.planning import machine
+from minik8s.cluster.providers import registry
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -32,9 +33,6 @@ def _not_listening(port: int) -> str:
 
 def _stranger_under_compose(spec: Spec, home: Home, address: str, port: int) -> str:
     """The engine starts a container only if it can bind the ports that the container publishes."""
-    from minik8s.cluster.providers.compose.provider import ComposeProvider  # only for Compose
-
-    provider = ComposeProvider(home, spec)
-    if provider.answers_at(address, port):
+    if registry.compose_provider(home, spec).answers_at(address, port):
         return ""
     return _not_listening(port) if ip_address(address).is_loopback else f"no container of the cluster has {address}"

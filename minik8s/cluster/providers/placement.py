@@ -64,9 +64,7 @@ def needs_compose(options: UpOptions) -> bool:
     """Return whether the pods of such a cluster cannot run directly on this machine, but can under Compose."""
     if system.LINUX and (options.runtime or not _lacks_user_namespaces()):
         return False
-    from minik8s.cluster.providers.compose import provision
-
-    return provision.is_possible(options)
+    return _compose().is_possible(options)
 
 
 def require_free_name(home: Home) -> None:
@@ -74,7 +72,7 @@ def require_free_name(home: Home) -> None:
     if not (clone := home.clone) or selection.CLONE_VARIABLE in os.environ:
         return
     has_cluster = bool(selection.clone_kubeconfig())
-    with contextlib.suppress(ClusterError, ImportError):  # without an engine, the clone has no containers
+    with contextlib.suppress(ClusterError):  # without an engine, the clone has no containers
         has_cluster = has_cluster or bool(registry.provider_of(home).components.states())
     if has_cluster:
         raise ClusterError(
@@ -92,18 +90,14 @@ def restore_elsewhere(
         raise ClusterError(f"{file} is not of a Compose cluster: restore it with ./mk8s on Linux")
     if not shape or selection.TOOLBOX_VARIABLE in os.environ:
         return None
-    from minik8s.cluster.providers.compose.restore import ProjectRestore
-
-    return ProjectRestore(file, shape, home, progress, replace=replace)
+    return _compose().restore(file, shape, home, progress, replace=replace)
 
 
 def mounted_volumes(home: Home) -> "Volumes | None":
     """Return the volumes that make up ``home``, if this process runs beside them."""
     if selection.TOOLBOX_VARIABLE not in os.environ:
         return None
-    from minik8s.cluster.providers.compose.restore import ProjectVolumes
-
-    return ProjectVolumes(home)
+    return _compose().volumes(home)
 
 
 def refuse_build_in_admin(context: str, tag: str, flags: Sequence[str]) -> None:

@@ -1,5 +1,7 @@
 """Selects a cluster's provider, and imports no other."""
 
+from typing import TYPE_CHECKING
+
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers.interface import Member, Provider, Startup
 from minik8s.cluster.providers.supervisor.provider import SupervisedProvider
@@ -7,6 +9,9 @@ from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Compose, Kubeadm, SharedNetwork
+
+if TYPE_CHECKING:
+    from minik8s.cluster.providers.compose.provider import ComposeProvider
 
 
 def provider_of(home: Home) -> Provider:
@@ -17,9 +22,7 @@ def provider_of(home: Home) -> Provider:
         raise ClusterError(
             f"there is no cluster {home.name} in {home.path.parent}; make it with: mk8s up --name {home.name}"
         )
-    from minik8s.cluster.providers.compose.provider import ComposeProvider
-
-    return ComposeProvider(home, None)
+    return compose_provider(home, None)
 
 
 def provider_of_remains(home: Home) -> Provider:
@@ -43,9 +46,7 @@ def provider_to_start(startup: Startup) -> Provider:
     """Return the provider that runs the desired spec of a start. A new cluster is never a clone's."""
     if not (startup.stored and startup.home.clone):
         return provider_for(startup.home, startup.spec)
-    from minik8s.cluster.providers.compose.provider import ComposeProvider
-
-    provider = ComposeProvider(startup.home, None)
+    provider = compose_provider(startup.home, None)
     provider.spec = startup.spec
     return provider
 
@@ -54,9 +55,7 @@ def provider_for(home: Home, spec: Spec) -> Provider:
     """Return the provider that runs ``spec``, which need not be stored yet."""
     match spec.layout:
         case Compose():
-            from minik8s.cluster.providers.compose.provider import ComposeProvider
-
-            return ComposeProvider(home, spec)
+            return compose_provider(home, spec)
         case Kubeadm():
             from minik8s.cluster.providers.kubeadm.provider import KubeadmProvider
 
@@ -66,6 +65,13 @@ def provider_for(home: Home, spec: Spec) -> Provider:
 
             return AddonPodsProvider(home, spec)
     return SupervisedProvider(home, spec)
+
+
+def compose_provider(home: Home, spec: Spec | None) -> "ComposeProvider":
+    """Return the provider of a Compose cluster; without a ``spec``, of the clone's."""
+    from minik8s.cluster.providers.compose.provider import ComposeProvider
+
+    return ComposeProvider(home, spec)
 
 
 def store_members(home: Home) -> dict[str, Member]:

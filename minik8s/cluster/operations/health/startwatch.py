@@ -14,7 +14,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.health import crashes, lockouts
 from minik8s.cluster.operations.health.lockouts import Lockout, last_lines
-from minik8s.cluster.operations.store import storespace
+from minik8s.cluster.operations.store import repair, storespace
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import DOWN, Diagnosis, Handle
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
@@ -157,8 +157,6 @@ class StartWatch:
         return f"{component} keeps crashing; its log ends with:{log}\n{advice}"
 
     def _damage(self) -> str:
-        from minik8s.cluster.operations.store import repair
-
         provider = self._provider
         if not provider.data.is_beside_data:
             with contextlib.redirect_stdout(io.StringIO()):
@@ -185,8 +183,6 @@ def is_repairable(provider: Diagnosis) -> bool:
 
 def store_answers(provider: Diagnosis) -> bool:
     """Return whether a quorum of the store answers: directly or, if it has no member here, through the API."""
-    from minik8s.cluster.operations.store import repair
-
     if provider.data.members():
         with contextlib.suppress(ClusterError, OSError):  # its credentials are damaged or missing
             return bool(repair.answering_member(provider.home, provider.spec))

@@ -6,11 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.api import hollow
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import validity
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.machines import adoption, storepeers
 from minik8s.cluster.operations import faults, machines
 from minik8s.cluster.operations.health import addons, crashes, lockouts, stalecode
 from minik8s.cluster.operations.health.readiness import is_ready
+from minik8s.cluster.operations.store import repair
 from minik8s.cluster.operations.workflow import journal
 from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
 from minik8s.cluster.planning.machine import name as machine_name
@@ -196,8 +198,6 @@ def _unready_control_plane(plane: "Machine", report: Status, spec: Spec) -> str:
 
 
 def _damaged_members(home: Home, rows: list[Row]) -> list[str]:
-    from minik8s.cluster.operations.store import repair
-
     try:
         reasons = {row.name: repair.damage_of(home, row.name) for row in rows if row.health != "ok"}
     except (ClusterError, OSError) as error:
@@ -246,8 +246,6 @@ async def _nodes(provider: Handle, report: Status) -> list[NodeRow]:
                 if is_control_plane(spec):
                     report.problems += await addons.problems(spec, client)
     except (ApiError, TransportError, TimeoutError) as error:
-        from minik8s.cluster.certs import validity  # slow to import
-
         report.problems.append(f"the API server does not answer: {error_text(error)}")
         explain = validity.of_cluster if is_control_plane(spec) else validity.of_worker
         if clock_problem := explain(provider.home.pki, report.cluster):

@@ -4,6 +4,7 @@ import asyncio
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.deadline import Deadline
+from minik8s.cluster.operations.store import repair
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -37,8 +38,6 @@ class StoreWatch:
         return process in self.damaged
 
     async def _examine(self, member: str) -> None:
-        from minik8s.cluster.operations.store import repair
-
         reason = await asyncio.to_thread(repair.damage_of, self._home, member)
         if not reason:
             return
@@ -64,6 +63,4 @@ class StoreWatch:
         return ClusterError(f"{error}\n{problems}") if problems else error
 
     async def _corrupt_objects(self) -> str:
-        from minik8s.cluster.operations.store import repair
-
         return "\n".join(await repair.corrupt_objects(self._home, self._spec))

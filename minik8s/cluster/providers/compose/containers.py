@@ -9,6 +9,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import docker
+from docker.errors import APIError
+
 ENGINE = "unix:///var/run/docker.sock"
 PROJECT = "com.docker.compose.project"
 SERVICE = "com.docker.compose.service"
@@ -33,8 +36,6 @@ _lists: dict[str, tuple[float, list[str]]] = {}
 @contextlib.contextmanager
 def engine(timeout: int = 60) -> Iterator[Any]:
     """Yield a ``docker.APIClient``. Any failure to reach the engine, or error from it, is an OSError."""
-    import docker
-
     try:
         with docker.APIClient(base_url=ENGINE, version="auto", timeout=timeout) as api:
             yield api
@@ -44,13 +45,8 @@ def engine(timeout: int = 60) -> Iterator[Any]:
         raise OSError(f"the Docker engine: {error}" if is_usable else _WRONG_SOCKET) from error
 
 
-def host_path_of(folder: str) -> str:
-    """Return the host path of a volume mounted in this container, which the engine needs to mount it into another."""
-    with engine() as api:
-        return host_path(api, folder)
-
-
 def host_path(api: Any, folder: str) -> str:
+    """Return the host path of a volume mounted in this container, which the engine needs to mount it into another."""
     mounts = api.inspect_container(socket.gethostname())["Mounts"]
     return str(next(mount["Source"] for mount in mounts if mount["Destination"] == folder))
 
@@ -72,8 +68,6 @@ def inspect_services(api: Any, project: str) -> dict[str, dict[str, Any]]:
     With the containerd image store, listing a container takes the engine ten times as long as inspecting it, because
     it resolves the image. So the list is read again only if a container has gone, or a newer one exists.
     """
-    from docker.errors import APIError
-
     filters = {"label": [f"{PROJECT}={project}", f"{ONE_OFF}=False"]}
     containers = []
     expiry, known = _lists.pop(project, (0.0, []))

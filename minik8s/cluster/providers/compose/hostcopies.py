@@ -11,6 +11,7 @@ from http import HTTPStatus
 from pathlib import Path
 
 import orjson
+from docker.errors import APIError
 
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.providers.compose.containers import engine, run_once
@@ -39,8 +40,6 @@ def is_outdated(project: Path, issued: Path) -> bool:
 
 def renew(project: Path, issued: Path) -> None:
     """In ``admin``, give each recorded file the credentials of ``issued``. After an OSError, it can be repeated."""
-    from docker.errors import APIError
-
     with engine() as api:
         admin = api.inspect_container(socket.gethostname())
         for file in map(Path, _recorded(project)["files"]):

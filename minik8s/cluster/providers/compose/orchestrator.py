@@ -1,11 +1,13 @@
-"""What Compose makes of the options of ``up``, and of a cluster file."""
+"""What Compose makes of the options of ``up``, of a cluster file, and of a backup."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import provision
-from minik8s.cluster.providers.orchestration import Orchestrator
+from minik8s.cluster.providers.compose.restore import ProjectRestore, ProjectVolumes
+from minik8s.cluster.providers.orchestration import Orchestrator, Restore, Volumes
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
@@ -15,6 +17,9 @@ if TYPE_CHECKING:
 
 class ComposeOrchestrator(Orchestrator):
     title = "Compose"
+
+    def is_possible(self, options: UpOptions) -> bool:
+        return provision.is_possible(options)
 
     def desired_spec(self, options: UpOptions, home: Home, stored: Spec | None) -> Spec:
         return provision.desired_spec(options, home, stored)
@@ -29,3 +34,9 @@ class ComposeOrchestrator(Orchestrator):
         if any(node.extraMounts for node in config.nodes or ()):
             return filled, ["under Compose, extraMounts only lead to the files that flags name: pods do not see them"]
         return filled, []
+
+    def restore(self, file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> Restore:
+        return ProjectRestore(file, shape, home, progress, replace=replace)
+
+    def volumes(self, home: Home) -> Volumes:
+        return ProjectVolumes(home)

@@ -9,6 +9,9 @@ from functools import cache, cached_property
 from pathlib import Path
 from typing import Any
 
+import docker
+from docker.errors import APIError
+
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers.compose.command import Command
 from minik8s.cluster.providers.compose.containers import ONE_OFF, PROJECT, SERVICE, STAND_IN_SUFFIX, inspect_services
@@ -78,8 +81,6 @@ class Project:
     @contextlib.contextmanager
     def engine(self) -> Iterator[Any]:
         """Yield a ``docker.APIClient``, and turn its errors into ClusterError."""
-        import docker
-
         try:
             api = docker.APIClient(base_url=self.endpoint, version=self._api_version, timeout=_ENGINE_TIMEOUT)
             self._api_version = api.api_version  # to report it, the engine runs several programs
@@ -136,8 +137,6 @@ class Project:
         return sorted({entry["Labels"][SERVICE] for entry in listed})
 
     def has_image(self, name: str) -> bool:
-        from docker.errors import APIError
-
         with self.engine() as api, contextlib.suppress(APIError):
             return bool(api.inspect_image(name))
         return False

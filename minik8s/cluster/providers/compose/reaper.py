@@ -13,6 +13,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from docker.errors import APIError, NotFound
+
 from minik8s.cluster.providers.compose import shutdown
 from minik8s.cluster.providers.compose.containers import ONE_OFF, PROJECT, SERVICE, engine, host_path, lock_node
 from minik8s.cluster.providers.compose.kubeconfig import remove_kubeconfig
@@ -97,8 +99,6 @@ def run(options: argparse.Namespace) -> None:
 
 
 def _has_stopped(api: Any, container_id: str) -> bool:
-    from docker.errors import NotFound
-
     try:
         return not api.inspect_container(container_id)["State"]["Running"]
     except NotFound:
@@ -116,8 +116,6 @@ def _engine_users(api: Any, project: str) -> dict[str, str]:
 
 
 def _remove_labelled(api: Any, label: str) -> None:
-    from docker.errors import APIError
-
     def remove(entry: dict[str, Any]) -> None:
         try:
             api.remove_container(entry["Id"], v=True, force=True)

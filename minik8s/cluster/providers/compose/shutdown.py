@@ -12,6 +12,8 @@ import time
 from pathlib import Path
 from typing import Any
 
+from docker.errors import APIError
+
 from minik8s.apimachinery import meta
 from minik8s.cluster.providers.compose.containers import (
     CONTAINERIZED,
@@ -48,8 +50,6 @@ def resume(interrupted: Path) -> None:
 
     If the engine refuses one, start the rest and exit with 1, to be restarted.
     """
-    from docker.errors import APIError
-
     since = interrupted.stat().st_mtime - _TOGETHER_SECONDS
     refusals = []
     with engine() as api:

@@ -7,8 +7,8 @@ from minik8s.cluster.providers.compose import containers
 def test_directory_in_place_of_the_socket_names_the_setting(tmp_path, monkeypatch):
     """Docker creates a missing bind source as a directory."""
     monkeypatch.setattr(containers, "ENGINE", f"unix://{tmp_path}")
-    with pytest.raises(OSError, match="set MK8S_DOCKER_SOCKET"):
-        containers.host_path_of("/pods")
+    with pytest.raises(OSError, match="set MK8S_DOCKER_SOCKET"), containers.engine() as api:
+        containers.host_path(api, "/pods")
 
 
 class Engine:
