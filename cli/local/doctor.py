@@ -13,10 +13,11 @@ from minik8s.cli.flags import Options
 from minik8s.cli.local import clusterprobe, setup, sudo
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
+from minik8s.cluster.host.findings import Finding, Host
 from minik8s.cluster.host.firewall import openings
 from minik8s.cluster.host.networking import network, rootless
 from minik8s.cluster.operations.health import lockouts
-from minik8s.cluster.operations.health.status import network_overlaps, status, status_of
+from minik8s.cluster.operations.health.status import status, status_of
 from minik8s.cluster.operations.lifecycle import orphans
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.providers import placement
@@ -66,7 +67,7 @@ def main(options: DoctorOptions) -> int:
         print("error:", "\n".join(finding.lines()) if finding else error, file=sys.stderr)
         return 1
     if not system.LINUX:
-        results.insert(0, ("containers", hostchecks.Finding(system.NO_CONTAINERS)))
+        results.insert(0, ("containers", Finding(system.NO_CONTAINERS)))
 
     for name, finding in results:
         if finding is None:
@@ -101,7 +102,7 @@ def main(options: DoctorOptions) -> int:
     return int(fatal or has_broken_cluster or (options.strict and bool(findings)))
 
 
-def _fix(host: hostchecks.Host) -> int:
+def _fix(host: Host) -> int:
     """Offer the commands that set this machine up, and check again. Return 1 if they were needed and did not run."""
     findings = hostchecks.findings(host)
     lacks_namespaces = host.native and isinstance(host.spec.network, SharedNetwork)
@@ -153,7 +154,7 @@ def _check_clusters() -> bool:
         try:
             provider = provider_of(home)
             problems = lockouts.problems(provider)
-            for overlap in network_overlaps(provider):
+            for overlap in provider.advice.network_overlaps():
                 print(f"note     cluster {name}: {overlap}")
             if not problems and provider.is_running():
                 if not clusterprobe.prove(provider):
@@ -181,12 +182,12 @@ def _print_orphans() -> None:
         print(f"         fix: MK8S_HOME={shlex.quote(str(home.path.parent))} mk8s down --name {home.name}")
 
 
-def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
+def _host(runtime: str | None, endpoint: str) -> Host:
     """Describe the cluster that ``up`` would create on this machine with this runtime, as input for the host checks."""
     if not system.LINUX:
         if runtime or endpoint:
             raise ClusterError(system.NO_CONTAINERS)
-        return hostchecks.Host(Spec("doctor", nodes=0).with_network(SharedNetwork()))
+        return Host(Spec("doctor", nodes=0).with_network(SharedNetwork()))
     effective_runtime = runtime or ("containerd" if endpoint else "native")
     network_error = network.netns_error()
     if effective_runtime != "docker" and not has_root():
@@ -196,10 +197,10 @@ def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
     spec = Spec("doctor", runtime=effective_runtime, endpoint=endpoint)
     network.choose_filter_program(spec)
     spec.network = best_network(has_namespaces=not network_error, has_root=has_root())
-    return hostchecks.Host(spec, network_error, accept_less=runtime is not None, is_thorough=True)
+    return Host(spec, network_error, accept_less=runtime is not None, is_thorough=True)
 
 
-def _detail(check: str, host: hostchecks.Host) -> str:
+def _detail(check: str, host: Host) -> str:
     """Return what follows the name of a check that has passed."""
     if check == "iptables" and host.spec.nftables:
         return ": not needed, because the kernel's nftables takes its place"

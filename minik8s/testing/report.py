@@ -9,6 +9,7 @@ from typing import Protocol
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks
+from minik8s.cluster.host.findings import Host
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations.lifecycle.temporary import Temporary
 from minik8s.cluster.state.variants import Compose
@@ -79,7 +80,7 @@ class FailureReporter:
             return ""
         spec = self._cluster.own.spec
         netns_error = "" if spec.network.has_pod_network else network.netns_error()
-        host = hostchecks.Host(spec, netns_error, accept_less=True)
+        host = Host(spec, netns_error, accept_less=True)
         return "\n".join(line for finding in hostchecks.findings(host) for line in finding.lines())
 
     def _events(self) -> str:

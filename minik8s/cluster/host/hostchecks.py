@@ -26,9 +26,7 @@ from minik8s.cluster.host import (
     scope,
     trials,
 )
-from minik8s.cluster.host.findings import RESTART, UNKNOWN, has_flag
-from minik8s.cluster.host.findings import Finding as Finding
-from minik8s.cluster.host.findings import Host as Host
+from minik8s.cluster.host.findings import RESTART, UNKNOWN, Finding, Host, has_flag
 from minik8s.cluster.host.firewall import openings
 from minik8s.cluster.host.networking import network, rootless
 from minik8s.cluster.host.remedies import Command
@@ -417,7 +415,7 @@ def _package(module: str) -> Finding | None:
     if not optional.missing(module):
         return None
     package = optional.PACKAGES[module]
-    fix = f"{remedies.pip_install(package.distribution)}  # {package.remedy}"
+    fix = f"{optional.install_command(package.distribution)}  # {package.remedy}"
     return Finding(f"{package.distribution} is not installed", f"{package.needed_for} does not work", fix)
 
 

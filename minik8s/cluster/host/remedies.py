@@ -11,7 +11,6 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
-from minik8s.util import optional
 from minik8s.util.linux.privileges import outer_user
 
 _CNI = "containernetworking-plugins"
@@ -81,7 +80,6 @@ DELEGATION = (
     Command(("tee", f"{_DROP_INS}/minik8s.conf"), ("[Service]", "Delegate=cpu cpuset io memory pids")),
     _command("systemctl", "daemon-reload"),
 )
-DELEGATE = f"{' && '.join(command.one_line() for command in DELEGATION)}, then log in again"
 
 
 def user_name() -> str:
@@ -105,10 +103,6 @@ def installation(package: str) -> tuple[Command, ...]:
 def install(package: str) -> str:
     """Return the command that installs a package, given its name in Debian."""
     return shown(installation(package)) or f"install the package that Debian calls {package}"
-
-
-def pip_install(distribution: str) -> str:
-    return optional.install_command(distribution)
 
 
 def _sysctl(name: str) -> str:

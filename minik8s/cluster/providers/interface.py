@@ -21,7 +21,7 @@ from minik8s.cluster.state.spec import Spec
 
 if TYPE_CHECKING:
     from minik8s.cluster.deadline import Deadline
-    from minik8s.cluster.host.hostchecks import Finding
+    from minik8s.cluster.host.findings import Finding
     from minik8s.cluster.providers.orchestration import Edits
     from minik8s.cluster.providers.usage import Usage
     from minik8s.kubeclient import Client

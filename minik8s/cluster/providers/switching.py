@@ -40,7 +40,7 @@ def vacate_nodes(before: Spec, spec: Spec, home: Home, progress: Progress) -> No
     names = [f"{component}-{node}" for node in nodes for component in NODE_COMPONENTS]
     names += [f"proxy-{node}" for node in proxies if node not in nodes]
     if control.supervisor_alive(home):
-        _remove_processes(home, names)
+        control.ask_once(home, {"do": "remove", "names": names})
     for name in names:
         if record := pidfile.load(home.run / f"{name}.pid"):
             record.kill()
@@ -67,15 +67,6 @@ def _delete_nftables_tables(namespace: str) -> None:
     if (network.NETNS / namespace).exists() and not nfttrial.error():
         with network.configuring(namespace), Nftables() as netlink:
             netlink.delete_tables(["kube-proxy"])
-
-
-def _remove_processes(home: Home, names: list[str]) -> None:
-    """Have the supervisor stop the processes. Asked even for none, to find one that would ignore the setting."""
-    for reply in control.ask(home, {"do": "remove", "names": names}):
-        if "error" in reply:
-            raise ClusterError(
-                f"cluster {home.name} runs a version without --upstream: first run mk8s upgrade --name {home.name}"
-            )
 
 
 async def create_additions(objects: "list[Object]", client: "Client") -> None:

@@ -13,6 +13,7 @@ import pytest
 
 from minik8s.cli import root
 from minik8s.cluster.host import hostchecks, remedies
+from minik8s.cluster.host.findings import Finding, Host
 from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.compose import provision
 from minik8s.cluster.state.spec import Spec
@@ -550,7 +551,7 @@ def test_without_a_terminal_sudo_is_neither_offered_nor_run(python_on, tmp_path)
     ],
 )
 def test_doctor_reports_the_fallback_to_compose(monkeypatch, capsys, check, has_compose, code, summary):
-    monkeypatch.setattr(hostchecks, "run", lambda host: [(check, hostchecks.Finding("no", fatal=True))])
+    monkeypatch.setattr(hostchecks, "run", lambda host: [(check, Finding("no", fatal=True))])
     monkeypatch.setattr(placement, "_lacks_user_namespaces", lambda: True)
     monkeypatch.setattr(provision, "is_possible", lambda options: has_compose)
     assert root.run("doctor", []) == code
@@ -593,6 +594,6 @@ def test_the_fix_for_iptables_follows_from_the_kernels_modules(monkeypatch, tmp_
 
 def test_missing_cel_library_is_reported_even_for_a_cluster_with_no_nodes(monkeypatch):
     monkeypatch.setattr(optional, "missing", lambda module: "missing" if module == "cel_expr_python" else "")
-    [finding] = hostchecks.findings(hostchecks.Host(Spec("api", nodes=0)))
+    [finding] = hostchecks.findings(Host(Spec("api", nodes=0)))
     assert "validation rules" in finding.lost
     assert optional.install_command("cel-expr-python") in finding.fix

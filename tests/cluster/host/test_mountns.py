@@ -9,13 +9,13 @@ pytestmark = [pytest.mark.root, pytest.mark.binary("unshare")]
 
 SCRIPT = """
 import os, sys
-from minik8s.cluster.host import _mountns, filesystem
+from minik8s.cluster.host import mountns, filesystem
 from minik8s.util.linux import syscalls
 
 def create(cpu):
     os.sched_setaffinity(0, {cpu})
     os.sched_setaffinity(0, cpus)  # it stays on that CPU for now
-    _mountns.unshare()
+    mountns.unshare()
     return os.open("/proc/thread-self/ns/mnt", os.O_RDONLY)
 
 cpus = os.sched_getaffinity(0)

@@ -5,13 +5,12 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from minik8s.cluster.host.networking import ipv6
-from minik8s.cluster.state.spec import SERVICE_CIDR, SERVICE_CIDR6, Spec
+from minik8s.cluster.state.spec import Spec
 from minik8s.util.linux import nftables as nft
 
 if TYPE_CHECKING:
     from minik8s.util.linux.nftables import Chain
 
-SERVICE_CIDRS = {4: SERVICE_CIDR, 6: SERVICE_CIDR6}
 ENTRY = "MK8S-ENTRY"
 #: In a cluster's nftables table, the chain in which the host agent admits other machines.
 JOINED = "joined"

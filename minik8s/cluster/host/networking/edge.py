@@ -14,8 +14,8 @@ from minik8s.util.linux.rtnetlink import UNICAST, UNREACHABLE, Route, Rtnetlink
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
 #: WireGuard, the host agent and the kubelet have 96 to 98, and each deletes routes of its own that it does not want.
 PROTOCOL = 95
-#: The number on the routes of a cluster that an earlier version started.
-_EARLIER_PROTOCOL = 96
+#: The number on the routes of a cluster that an earlier version started, which ``down`` must remove.
+_EARLIER_PROTOCOL = 96  # stored by <= 0.1.0
 #: By IP version, the largest private network. A VPN overrides the default route with larger ones, such as 0.0.0.0/1.
 _SHORTEST_PREFIX = {4: 8, 6: 7}
 

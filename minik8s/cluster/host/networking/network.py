@@ -128,15 +128,6 @@ def all_links() -> dict[str, dict[str, Any]]:
         }
 
 
-def free_slots(reserved: set[int], owner: str) -> list[int]:
-    """Return the numbers N of the subnets 10.(64+N).0.0/16 that are not in ``reserved`` and that no link or route uses.
-
-    The bridge of the cluster in directory ``owner`` does not count as a use.
-    """
-    routes = foreign_routes(owner)
-    return [slot for slot in unused_slots(reserved, owner) if not clash(f"10.{64 + slot}.0.0/16", routes)]
-
-
 def unused_slots(reserved: set[int], owner: str) -> list[int]:
     """Return the slots that are not in ``reserved`` and whose bridge no other cluster has, whatever its subnet."""
     with configuring() as netlink:
@@ -545,8 +536,8 @@ def _nodes_with_namespace(spec: Spec) -> list[str]:
     return [path.name.removeprefix(prefix) for path in NETNS.glob(f"{prefix}*")] if NETNS.is_dir() else []
 
 
-def remove_node(spec: Spec, node: str, links: dict[str, dict[str, Any]] | None = None) -> None:
-    """Remove a node's veth pair and namespaces. ``links`` is accepted for older callers, and not needed."""
+def remove_node(spec: Spec, node: str) -> None:
+    """Remove a node's veth pair and namespaces."""
     with configuring() as netlink:
         # The link first: a namespace lives on while a process (a container that would not die) is still in it.
         netlink.delete_link(spec.link(node))

@@ -89,7 +89,7 @@ def status_of(home: Home) -> Status:
     """Like :func:`status`, for a cluster in any folder."""
     provider = provider_of(home)
     report = provider.in_network(lambda: asyncio.run(collect(home)))
-    report.warnings += network_overlaps(provider)
+    report.warnings += provider.advice.network_overlaps()
     report.problems += _unreachable_host(provider.spec, report)
     return report
 
@@ -108,11 +108,6 @@ def _unreachable_host(spec: Spec, report: Status) -> list[str]:
         return [str(problem)] if problem else []
     except ClusterError as error:
         return [str(error)]
-
-
-def network_overlaps(provider: Diagnosis) -> list[str]:
-    """Describe the cluster's ranges that hide a network of this machine. Call in the machine's network."""
-    return provider.advice.network_overlaps()
 
 
 async def collect(home: Home) -> Status:

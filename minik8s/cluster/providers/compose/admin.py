@@ -22,6 +22,7 @@ from minik8s.cluster.providers.compose.network import RouteController, keep_half
 from minik8s.componentbase import logs, process
 from minik8s.kubeclient import Client, Config, Informer
 from minik8s.kubeclient.informer import without_managed_fields
+from minik8s.util import retry
 
 _WORKING_DIRECTORY = "com.docker.compose.project.working_dir"
 _RENEWAL_POLL_SECONDS = 5.0
@@ -84,18 +85,21 @@ def _exit_on_signal(*_: object) -> NoReturn:
 
 async def _follow_renewals(options: argparse.Namespace, written: bytes) -> None:
     """Rewrite the kubeconfigs whenever the service ``pki`` has renewed the certificate. Runs until cancelled."""
-    while True:
-        await asyncio.sleep(_RENEWAL_POLL_SECONDS)
-        try:
-            if (content := options.kubeconfig.read_bytes()) != written:
-                written = content
-                write_own_kubeconfig(content, options.server)
-                write_kubeconfig(content, options.beside / "kubeconfig")
-            if hostcopies.is_outdated(options.beside, options.kubeconfig):
-                await asyncio.to_thread(hostcopies.renew, options.beside, options.kubeconfig)
-        except (OSError, ValueError) as error:
-            print(f"a kubeconfig on the host is not renewed: {error}", flush=True)
-            await asyncio.sleep(_RENEWAL_RETRY_SECONDS)
+
+    async def follow() -> None:
+        nonlocal written
+        if (content := options.kubeconfig.read_bytes()) != written:
+            written = content
+            write_own_kubeconfig(content, options.server)
+            write_kubeconfig(content, options.beside / "kubeconfig")
+        if hostcopies.is_outdated(options.beside, options.kubeconfig):
+            await asyncio.to_thread(hostcopies.renew, options.beside, options.kubeconfig)
+
+    def report(error: Exception) -> None:
+        print(f"a kubeconfig on the host is not renewed: {error}", flush=True)
+
+    errors = (OSError, ValueError)
+    await retry.forever(follow, errors, report, _RENEWAL_POLL_SECONDS, delay=_RENEWAL_RETRY_SECONDS, wait_first=True)
 
 
 def _other_clone_note(record: Path) -> str:
@@ -130,7 +134,7 @@ async def _serve(options: argparse.Namespace, content: bytes, message: str) -> N
             await nodes.run()
 
         async def check_network() -> str:
-            await _add_ingress_class(client, options.pods / "ingress-class.done")
+            await _add_ingress_class(client, options.pods / "ingress-class.done")  # stored by <= 0.1.0
             await nodes.wait_synced()
             return "" if routes is None or routes.is_synced else "the routes to the pods are missing"
 

@@ -2,7 +2,9 @@
 
 import base64
 import os
+import pwd
 from ipaddress import ip_network
+from pathlib import Path
 
 import orjson
 
@@ -13,7 +15,7 @@ from minik8s.cluster.host.networking import overlaps, ports
 from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
-from minik8s.cluster.providers.compose import files, hostcopies, snap
+from minik8s.cluster.providers.compose import files, hostcopies
 from minik8s.cluster.providers.compose.project import Project, compose_command, variables_of
 from minik8s.cluster.state.home import Home, root, write
 from minik8s.cluster.state.spec import Spec, others
@@ -36,7 +38,7 @@ def is_possible(options: UpOptions) -> bool:
     """Return whether Compose can run such a cluster, and is installed, and its engine accepts a connection."""
     try:
         _check(options)
-        snap.require_readable(options.parent or root())
+        _require_readable(options.parent or root())
         dockerhost.resolve(options.endpoint or "")
     except ClusterError:
         return False
@@ -49,7 +51,7 @@ def desired_spec(options: UpOptions, home: Home, stored: Spec | None) -> Spec:
     if stored:
         _check_changes(options, stored)
         return stored.with_config(stored.config | options.config)
-    snap.require_readable(home.path)
+    _require_readable(home.path)
     endpoint, _ = (options.endpoint, "") if options.endpoint else dockerhost.configured()
     if not endpoint.startswith("unix://"):
         raise ClusterError(f"the Docker engine at {endpoint} publishes no ports here: use one on a unix socket")
@@ -83,6 +85,22 @@ def _check(options: UpOptions) -> None:
     for feature, is_requested in unsupported.items():
         if is_requested:
             raise ClusterError(f"--provider compose does not go with {feature}")
+
+
+def _require_readable(directory: Path) -> None:
+    """Raise ClusterError if ``docker`` could not read a Compose project below ``directory``.
+
+    The commands of Docker's snap read only the visible part of the home directory.
+    """
+    if not dockerhost.is_snap():
+        return
+    home = Path(pwd.getpwuid(os.getuid()).pw_dir).resolve()
+    path = directory.resolve()
+    if not path.is_relative_to(home) or str(path.relative_to(home) / "project").startswith("."):
+        raise ClusterError(
+            f"Docker's snap cannot read {directory}: run export MK8S_HOME={home}/mk8s-clusters and try again, "
+            "or install Docker from a package"
+        )
 
 
 def _check_changes(options: UpOptions, spec: Spec) -> None:

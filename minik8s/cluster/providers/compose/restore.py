@@ -143,7 +143,7 @@ class ProjectVolumes(Volumes):
             volumes = {volume["Name"] for volume in api.volumes()["Volumes"] or ()}
         prefixes = {name.removesuffix("_pods") for name in volumes if name.endswith("_pods")}
         others = {name for name in prefixes if f"{name}_pki" in volumes and name != project.name}
-        if saved := header.get("compose", {}).get("project"):  # up to 0.7.0 a backup does not say
+        if saved := header.get("compose", {}).get("project"):  # stored by <= 0.7.0: no project
             others &= {saved}
         return " or ".join(f"the Compose project {name}" for name in sorted(others))
 

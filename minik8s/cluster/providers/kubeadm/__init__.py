@@ -4,7 +4,7 @@ The supervisor runs only the kubelets, and a relay from the machine's loopback t
 rest. Of other clusters, only those with the setting ``addon-pods`` use this package, through :mod:`.addonprovider`.
 Read in this order:
 
-- :mod:`.provider`: finds, probes and replaces the components in pods
+- :mod:`.provider` and :mod:`.parts`: start, probe and replace the components; :mod:`.pods` finds those in pods
 - :mod:`planning.kubeadm`: the supervisor's processes, and the flags of the components in pods
 - :mod:`host.filesystem`: a node's mount namespace; :mod:`.programs`: how our programs get into it
 - :mod:`.nodefiles`: what kubeadm would write on a node, including the :mod:`.staticpods` and the :mod:`.initscript`

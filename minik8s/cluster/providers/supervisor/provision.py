@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
 from minik8s.cluster.host import hostchecks
+from minik8s.cluster.host.findings import Host
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.fullplan import full_plan
@@ -64,9 +65,9 @@ def preflight(startup: Startup) -> None:
         checks.preflight(spec, startup.home)
 
 
-def _host(startup: Startup) -> hostchecks.Host:
+def _host(startup: Startup) -> Host:
     accept_less = bool(startup.stored and startup.stored.node_names) or startup.options.runtime is not None
-    return hostchecks.Host(startup.spec, startup.netns_error, accept_less, startup.home)
+    return Host(startup.spec, startup.netns_error, accept_less, startup.home)
 
 
 def _check_host(startup: Startup) -> None:
@@ -118,7 +119,6 @@ class Actions:
         self._supervisor_pid = 0
         #: The supervisor, unless it ran before.
         self._child: subprocess.Popen[bytes] | None = None
-        self._is_outdated = False
         self._lacked_balancer = False
         self._has_new_credentials = False
 
@@ -155,8 +155,8 @@ class Actions:
         running = control.supervisor_alive(self._home)
         startup.running_components = _running_components(self._home)
         _announce(startup, is_running=bool(running))
-        self._is_outdated = bool(running) and _note_outdated_code(startup)
         if running:
+            _note_outdated_code(startup)
             self._child = None
             self._supervisor_pid = running.pid
         else:
@@ -172,8 +172,6 @@ class Actions:
         allocation.allocate(startup, reservations, self._supervisor_pid)
         if not isinstance(spec.network, HostBridge):  # other clusters see a subnet only once it has its bridge
             self._machine_lock.close()
-        if self._lacked_balancer and self._is_outdated and spec.ports.pop(API_BALANCER, 0):  # it could not start one
-            spec.save(self._home)
 
     def _create_network(self) -> None:
         with self._machine_lock:
@@ -224,16 +222,14 @@ def _announce(startup: Startup, *, is_running: bool) -> None:
         startup.progress.done(f"{name} is upstream's {program}" if program else f"{name} is minik8s's own")
 
 
-def _note_outdated_code(startup: Startup) -> bool:
-    """Return whether the supervisor runs other code than this command, and say so if it does."""
+def _note_outdated_code(startup: Startup) -> None:
+    """Say so if the supervisor runs other code than this command."""
     try:
         status = control.ask_once(startup.home, {"do": "status"}, timeout=_STATUS_TIMEOUT)
     except ClusterError:
-        return False  # it may still be starting; the next step waits for it, and reports one that stays silent
-    is_outdated = loadedcode.is_outdated(status)
-    if is_outdated:
+        return  # it may still be starting; the next step waits for it, and reports one that stays silent
+    if loadedcode.is_outdated(status):
         startup.progress.note(loadedcode.advice(startup.home.name))
-    return is_outdated
 
 
 def _creation_message(spec: Spec, home: Home) -> str:

@@ -120,7 +120,8 @@ def test_network_setup_completes_after_an_interrupted_up(spec: Spec, monkeypatch
             with contextlib.suppress(KeyboardInterrupt):
                 network.ensure(spec, OWNER)
                 break
-        assert spec.slot in network.free_slots(set(), OWNER)
+        assert spec.slot in network.unused_slots(set(), OWNER)
+        assert not network.clash(spec.subnet, network.foreign_routes(OWNER))
         network.ensure(spec, OWNER)
         assert all(reaches_the_host(spec, node) for node in spec.node_names), f"after {steps} steps"
         assert network.remove(spec, OWNER) == []
@@ -161,8 +162,9 @@ def test_a_subnet_with_another_owner_is_rejected_and_not_modified(spec: Spec) ->
     network.ensure(spec, OWNER)
     with pytest.raises(ClusterError, match="in use by the cluster in /tmp/a-test-cluster"):
         network.ensure(spec, "/tmp/another")
-    assert spec.slot not in network.free_slots(set(), "/tmp/another")
-    assert spec.slot in network.free_slots(set(), OWNER)
+    assert spec.slot not in network.unused_slots(set(), "/tmp/another")
+    assert spec.slot in network.unused_slots(set(), OWNER)
+    assert not network.clash(spec.subnet, network.foreign_routes(OWNER))
     network.remove(spec, "/tmp/another")
     assert spec.bridge in ip("-br", "link")
 

@@ -34,7 +34,9 @@ def netlink(monkeypatch):
 
 def test_a_slot_is_free_without_a_reservation_a_foreign_bridge_or_a_foreign_route(netlink):
     netlink.routes.return_value = [route("0.0.0.0/0", 4), route("10.64.0.0/24", 1), route("10.67.5.0/24", 4)]
-    assert network.free_slots({4}, "/ours")[:3] == [0, 2, 5]
+    routes = network.foreign_routes("/ours")
+    assert network.unused_slots({4}, "/ours")[:4] == [0, 2, 3, 5]
+    assert [slot for slot in (0, 2, 3, 5) if network.clash(f"10.{64 + slot}.0.0/16", routes)] == [3]
     assert [slot for slot in range(4) if network.is_taken(Spec("demo", slot=slot), "/ours")] == [1]
 
 
