@@ -170,6 +170,10 @@ class Handle(ABC):
     def is_running(self) -> bool:
         """Return whether any process of the cluster is alive."""
 
+    @abstractmethod
+    def runs_too_old_release(self) -> bool:
+        """Return whether a running component is of a release from which this one cannot take over."""
+
     def require_running(self) -> None:
         if not self.is_running():
             raise ClusterError(f"cluster {self.home.name} is not running; start it with: {self.start_command}")

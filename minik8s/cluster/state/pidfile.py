@@ -24,13 +24,14 @@ _POLL_INTERVAL = 0.005
 
 @dataclass
 class Record:
-    """The content of a pid file. ``born`` is the process's start time in clock ticks."""
+    """The content of a pid file. ``born`` is the start time in clock ticks, and ``release`` the supervisor's."""
 
     pid: int
     born: int
     restarts: int = 0
     last_exit: str = ""
     command: list[str] = field(default_factory=list)
+    release: str = ""
 
     @property
     def alive(self) -> bool:

@@ -36,8 +36,10 @@ def prepare(
     Before that, have the boot unit of an earlier release retry. A ``dry_run`` lists that, and waits for nothing.
     """
     spec = Spec.load(home)
-    if not provider_for(home, spec).data.is_beside_data:  # its containers have their engine's clock and network
+    provider = provider_for(home, spec)
+    if not provider.data.is_beside_data:  # its containers have their engine's clock and network
         return
+    migrating.refuse_old_release(provider)
     try:
         site.run(migrating.phases(Stage.BOOT, home, spec, progress), home, progress, dry_run=dry_run)
     except (ClusterError, OSError) as error:

@@ -54,8 +54,7 @@ class Actions:
 
     def _reserve_ports(self) -> None:
         spec = self._spec
-        # A supervisor of an earlier release would not start the balancer.
-        if API_BALANCER not in spec.ports and not control.supervisor_alive(self._home):
+        if API_BALANCER not in spec.ports:  # stored by <= 0.2.0
             spec.ports[API_BALANCER] = ports.choose(API_BALANCER_PORT, spec.ports.values())
             spec.save(self._home)
 

@@ -1,4 +1,6 @@
-"""``mk8s upgrade``: replaces a running cluster's processes with this version's, whether that is newer or older.
+"""``mk8s upgrade``: replaces a running cluster's processes with this version's.
+
+They may be of the previous release, of this one, or of a later one.
 
 The supervisor is replaced first, as if it had crashed, so the other version need not cooperate. The other processes
 follow in start order, each once the previous one is healthy. Containers outlive their kubelet, and connections queue
@@ -38,6 +40,7 @@ def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = F
     """
     with failure.exclusively(home, progress.note):
         provider = provider_of(home)
+        migrating.refuse_old_release(provider)
         journal = Journal(home, UPGRADE, f"mk8s upgrade --name {home.name}")
         replace_components = partial(provider.in_network, lambda: provider_of(home).upgrade(progress, timeout))
         phases = [

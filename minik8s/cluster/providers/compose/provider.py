@@ -17,6 +17,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.planning import compose as plan
 from minik8s.cluster.planning.options import UpOptions
+from minik8s.cluster.processes import releases
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import rollout
 from minik8s.cluster.providers.compose import files, kubeconfig, parts, provision, start, toolbox
@@ -115,6 +116,9 @@ class ComposeProvider(Provider):
     def is_running(self) -> bool:
         return self.stack.is_running()
 
+    def runs_too_old_release(self) -> bool:
+        return any(map(releases.is_too_old, self.stack.running_releases()))
+
     def answers_at(self, address: str, port: int) -> bool:
         """Return whether a running container on the cluster's network has this address, or publishes the port there."""
         with self.project.engine() as api:
@@ -183,8 +187,6 @@ class ComposeProvider(Provider):
     def upgrade(self, progress: Progress, timeout: float) -> None:
         self.install(progress)
         components = self.stack.containers()
-        if "apiserver-lb" not in components:  # its published ports move to other services
-            raise ClusterError("this version's services differ, and are replaced together: run docker compose up -d")
         self.stack.issue_credentials()
         for name, container in components.items():
             service = container["Config"]["Labels"][SERVICE]

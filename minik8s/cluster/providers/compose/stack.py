@@ -7,10 +7,11 @@ from minik8s.cluster.host import dockerhost
 from minik8s.cluster.planning import compose as plan
 from minik8s.cluster.planning.parts import STANDARD_READYZ
 from minik8s.cluster.providers.compose import skew
-from minik8s.cluster.providers.compose.project import Container, Project, mount_at
+from minik8s.cluster.providers.compose.project import Container, Project, environment_of, mount_at
 from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING
 
 KILL_TIMEOUT = 30.0
+_PRINT_RELEASE = "import importlib.metadata; print(importlib.metadata.version('minik8s'))"
 
 
 class Stack:
@@ -37,6 +38,14 @@ class Stack:
 
     def is_running(self) -> bool:
         return any(state != DOWN for state in self.states().values())
+
+    def running_releases(self) -> list[str]:
+        """Return the release in each of our images that has a running container. A user's services may have others."""
+        by_image: dict[str, Container] = {}
+        for name, container in self.containers().items():
+            if state_of(container) == RUNNING and (name == "admin" or "MK8S_HOME" in environment_of(container)):
+                by_image.setdefault(container["Image"], container)
+        return [self.project.execute(each, "python", "-c", _PRINT_RELEASE).decode() for each in by_image.values()]
 
     def alive(self, component: str) -> Container:
         container = self.containers().get(component)

@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster.host.networking import rootless
-from minik8s.cluster.processes import control
+from minik8s.cluster.processes import control, releases
 from minik8s.cluster.processes.health import HealthClient
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import teardown
@@ -46,6 +46,9 @@ class SupervisedProvider(Provider):
 
     def is_running(self) -> bool:
         return any(pidfile.running(self.home, name) for name in self.home.processes_recorded())
+
+    def runs_too_old_release(self) -> bool:
+        return releases.runs_too_old(self.home)
 
     def in_network(self, work: Callable[[], _T]) -> _T:
         if not isinstance(self.spec.network, Rootless) or not self.is_running():

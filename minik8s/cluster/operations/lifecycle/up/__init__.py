@@ -98,6 +98,8 @@ def _resolve_and_run(options: UpOptions, home: Home, stored: Spec | None, progre
         spec = desiredspec.desired_spec(home.name, options, stored)
     if stored is None:
         site.run(site.predecessor(home, progress), home, progress, dry_run=options.dry_run)
+    else:
+        migrating.refuse_old_release(registry.provider_of(home))
     if orchestrator:
         return _run(Startup(options, home, progress, spec, stored, ""))
     work = partial(_run_on_this_machine, options, home, spec, stored, progress)
