@@ -95,7 +95,7 @@ class TracingApi:
         try:
             otlp.check(settings.endpoint, settings.protocol)
             if settings.endpoint:  # find out now whether the SDK is installed, and import it outside the event loop
-                await asyncio.to_thread(lambda: otlp.Exporter(settings.endpoint, settings.protocol).close())
+                await asyncio.to_thread(lambda: otlp.exporter(settings.endpoint, settings.protocol).close())
         except (ValueError, OSError) as error:
             raise bad_request(f"the API server cannot export: {error}") from None
         await store.client.put(store.full(SETTINGS_KEY), settings.model_dump_json().encode())

@@ -247,7 +247,7 @@ class Tracer:
         self._export_error = ""
         if destination is not None:
             try:
-                self._exporter = otlp.Exporter(*destination)
+                self._exporter = otlp.exporter(*destination)
             except (ValueError, OSError) as error:
                 self._export_error = str(error)
                 log.error("spans are not exported: %s", error)

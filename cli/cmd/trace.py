@@ -367,7 +367,7 @@ async def _exporter(session: Session, options: TraceOptions | TimelineFlags) -> 
     ):
         return None
     try:
-        return otlp.Exporter(options.otlp_endpoint, options.otlp_protocol)
+        return otlp.exporter(options.otlp_endpoint, options.otlp_protocol)
     except (ValueError, OSError) as error:
         raise CliError(str(error)) from None
 

@@ -76,11 +76,10 @@ async def _run(options: Options, provider: Provider) -> int:
             if options.manage_nodes:
                 loops.append(CloudNodeController(client, informers, provider).run)
             if options.cloud_provider == "docker":
-                from minik8s.cloud.docker import DockerCloud
-                from minik8s.cloud.published import PortPublisher
+                from minik8s.cloud import docker, published
 
-                assert isinstance(provider, DockerCloud)
-                loops.append(PortPublisher(client, informers, provider, services).run)
+                assert isinstance(provider, docker.DockerCloud)
+                loops.append(published.PortPublisher(client, informers, provider, services).run)
             health.add_check("apiserver", client.not_ready, ready_only=True)
             health.add_check("informer-sync", informers.unsynced, ready_only=True)
 

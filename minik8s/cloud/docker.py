@@ -168,7 +168,7 @@ class DockerCloud:
 
     def _remove(self, containers: list[dict[str, Any]]) -> None:
         for entry in containers:
-            self._api.remove_container(entry["Id"], v=True, force=True)  # an earlier release made it without Tmpfs
+            self._api.remove_container(entry["Id"], v=True, force=True)  # stored by <= 0.6.0: a volume, not Tmpfs
 
 
 def internal_ips(nodes: Iterable[Object]) -> list[str]:

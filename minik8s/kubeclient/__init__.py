@@ -1,8 +1,8 @@
 """The Kubernetes API client that every component uses. Upstream: ``k8s.io/client-go``.
 
 Read in this order: :mod:`.rest` (the verbs), :mod:`.informer` (Reflector, Lister, Informer), :mod:`.workqueue`,
-:mod:`.controller` (the reconcile loop), :mod:`.leaderelection`, :mod:`.events`. The HTTP transport is :mod:`.wire`,
-driven by :mod:`.http`, :mod:`.http2` or :mod:`.blocking`.
+:mod:`.controller` (the reconcile loop), :mod:`.leaderelection`, :mod:`.events`. :mod:`.config` finds the server
+and the credentials, and :mod:`.transport` carries the requests.
 """
 
 from importlib import import_module

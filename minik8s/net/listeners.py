@@ -1,4 +1,4 @@
-"""Opens or inherits listening sockets. Servers without uvicorn use this too, and save its 5 MB."""
+"""Opens or inherits listening sockets."""
 
 import os
 import socket

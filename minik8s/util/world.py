@@ -109,15 +109,11 @@ class World:
 
     async def connect(self, protocol: Any, host: str, port: int, **options: Any) -> Any:
         """Open a TCP connection and return ``(transport, protocol)``, like ``loop.create_connection``."""
-        import asyncio  # short commands use no event loop
-
-        return await asyncio.get_running_loop().create_connection(protocol, host, port, **options)
+        return await _running_loop().create_connection(protocol, host, port, **options)
 
     async def connect_datagrams(self, protocol: Any, host: str, port: int) -> Any:
         """Open a connected UDP socket and return ``(transport, protocol)``."""
-        import asyncio  # short commands use no event loop
-
-        return await asyncio.get_running_loop().create_datagram_endpoint(protocol, remote_addr=(host, port))
+        return await _running_loop().create_datagram_endpoint(protocol, remote_addr=(host, port))
 
     async def open_connection(
         self, host: str, port: int, *, limit: int = 1 << 16, **options: Any
@@ -132,6 +128,12 @@ class World:
         return reader, asyncio.StreamWriter(transport, protocol, reader, loop)
 
 
+def _running_loop() -> "asyncio.AbstractEventLoop":
+    import asyncio  # short commands use no event loop
+
+    return asyncio.get_running_loop()
+
+
 MACHINE = World()
 _current: ContextVar[World] = ContextVar("world", default=MACHINE)
 
@@ -139,10 +141,6 @@ _current: ContextVar[World] = ContextVar("world", default=MACHINE)
 def current_world() -> World:
     """Return the :class:`World` of the current task: the real system, unless :func:`enter` has set another."""
     return _current.get()
-
-
-#: The name in earlier releases.
-here = current_world
 
 
 def enter(world: World) -> None:

@@ -158,7 +158,7 @@ def test_export_follows_the_standard_variables(recorded, monkeypatch, protocol):
         for name, value in (("ENDPOINT", collector.url), ("PROTOCOL", protocol), ("HEADERS", "x-key=secret")):
             monkeypatch.setenv(f"OTEL_EXPORTER_OTLP_{name}", value)
         assert otlp.is_configured()
-        with contextlib.closing(otlp.Exporter()) as exporter:
+        with contextlib.closing(otlp.exporter()) as exporter:
             assert exporter.export(documents)
     (resource, work), (_, root) = collector.of(TRACE)
     assert collector.headers["x-key"] == "secret"
@@ -173,10 +173,10 @@ def test_export_follows_the_standard_variables(recorded, monkeypatch, protocol):
 @pytest.mark.parametrize("endpoint", ["localhost:4317", "ftp://host", "http://", "http://host:port", "http://a\nb"])
 def test_invalid_endpoint_is_rejected(endpoint):
     with pytest.raises(ValueError, match="must be a URL"):
-        otlp.Exporter(endpoint)
+        otlp.exporter(endpoint)
 
 
 def test_missing_sdk_names_the_extra(monkeypatch):
-    monkeypatch.setitem(sys.modules, "opentelemetry.exporter.otlp.proto.http", None)
+    monkeypatch.setitem(sys.modules, "opentelemetry.exporter.otlp.proto.http.trace_exporter", None)
     with pytest.raises(ValueError, match=r"minik8s\[otlp\]"):
-        otlp.Exporter("http://127.0.0.1:4318")
+        otlp.exporter("http://127.0.0.1:4318")

@@ -3,17 +3,15 @@
 import sys
 
 from minik8s.addons.federation import options
+from minik8s.addons.federation.component import run
 from minik8s.componentbase import logs, process
+from minik8s.kubeclient import ConfigError
 
 
 def main(argv: list[str] | None = None) -> int:
     """Run the add-on until it is signalled, and return the exit code."""
     flags = options.read(argv)
     logs.setup(flags.verbosity)
-    # Import the rest only after the flags have been validated.
-    from minik8s.addons.federation.component import run
-    from minik8s.kubeclient import ConfigError
-
     try:
         return process.run(run(flags))
     except ConfigError as error:

@@ -4,23 +4,26 @@ Upstream: Karmada's cluster and cluster status controllers.
 """
 
 import asyncio
+import base64
 import contextlib
 import copy
 import logging
 from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import urlsplit
 
 from minik8s.addons.federation.copies import is_copy
 from minik8s.addons.federation.hub import Hub, Tasks
 from minik8s.addons.federation.kinds import SCALABLE, Kind, is_finished
 from minik8s.addons.federation.member import Member
 from minik8s.addons.federation.options import Options
-from minik8s.addons.federation.relocation import new_endpoint
 from minik8s.addons.federation.removal import delete_copy
 from minik8s.addons.federation.status import condition
 from minik8s.addons.federation.volumes import has_volumes
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, ResourceClient, TransportError
+from minik8s.kubeclient.config.kubeconfigfile import merged
 from minik8s.kubeclient.federation import (
     FINALIZER,
     FORCE_UNJOIN,
@@ -169,7 +172,7 @@ class ClusterController:
                 return
 
         if ready["reason"] == "ClusterNotReachable":
-            endpoint = new_endpoint(self._config(cluster), self._options.local_clusters_dir)
+            endpoint = _new_endpoint(self._config(cluster), self._options.local_clusters_dir)
             if endpoint:
                 log.info("cluster %s: moved to %s", name, endpoint)
                 await self._hub.clusters.resource.patch(name, {"spec": {"apiEndpoint": endpoint}})
@@ -304,3 +307,22 @@ class _Connection:
         self._client = None
         if client:
             await client.close()
+
+
+def _new_endpoint(member: Config, directory: str) -> str:
+    """Return the member's URL according to ``directory/*/kubeconfig`` if only its port has changed, else "".
+
+    That happens when the old one was taken. The member is recognized by its CA. Only the files' server entries are
+    read, never their credentials.
+    """
+    if not directory or not member.ca:
+        return ""
+    servers = set()
+    for file in Path(directory).glob("*/kubeconfig"):
+        with contextlib.suppress(ConfigError, OSError, ValueError):
+            for entry in merged([str(file)])["clusters"]:
+                cluster = entry.get("cluster") or {}
+                same_host = urlsplit(cluster.get("server") or "").hostname == urlsplit(member.server).hostname
+                if same_host and base64.b64decode(cluster.get("certificate-authority-data") or "") == member.ca:
+                    servers.add(cluster["server"])
+    return "" if member.server in servers else min(servers, default="")

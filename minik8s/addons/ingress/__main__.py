@@ -3,16 +3,14 @@
 import sys
 
 from minik8s.addons.ingress import options
+from minik8s.addons.ingress.component import run
 from minik8s.componentbase import logs, process
+from minik8s.kubeclient import ConfigError
 
 
 def main(argv: list[str] | None = None) -> int:
     flags = options.read(argv)
     logs.setup(flags.verbosity)
-    # Import the rest only after the flags have been validated.
-    from minik8s.addons.ingress.component import run
-    from minik8s.kubeclient import ConfigError
-
     try:
         return process.run(run(flags))
     except ConfigError as error:

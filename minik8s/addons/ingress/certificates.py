@@ -12,9 +12,6 @@ from minik8s.net.tls.tlsfiles import TlsFiles
 from minik8s.util.host import system
 
 SECRET_TYPE = "kubernetes.io/tls"
-#: Handshakes block the event loop: signing takes 10 ms with an RSA key of this size, and a second with four times the
-#: bits.
-_MAX_RSA_BITS = 4096
 
 
 class BadSecret(ValueError):
@@ -59,25 +56,6 @@ def _refuse_encrypted() -> str:
     raise BadSecret("tls.crt and tls.key are not a valid certificate and key pair (the key is encrypted)")
 
 
-def _check_chain(certificates: bytes) -> bytes:
-    """Return the certificate chain if its leaf key is of a supported type and size. Raises :class:`BadSecret`."""
-    from cryptography import x509
-    from cryptography.exceptions import UnsupportedAlgorithm
-    from cryptography.hazmat.primitives.asymmetric import rsa
-    from cryptography.hazmat.primitives.serialization import Encoding
-
-    try:
-        chain = x509.load_pem_x509_certificates(certificates)
-        key = chain[0].public_key()
-    except (ValueError, UnsupportedAlgorithm):
-        raise BadSecret(
-            "tls.crt and tls.key are not a valid certificate and key pair (tls.crt is unreadable)"
-        ) from None
-    if isinstance(key, rsa.RSAPublicKey) and key.key_size > _MAX_RSA_BITS:
-        raise BadSecret(f"its key has {key.key_size} bits, but at most {_MAX_RSA_BITS} are supported")
-    return b"".join(certificate.public_bytes(Encoding.PEM) for certificate in chain)
-
-
 def context_of(secret: Object | None) -> ssl.SSLContext:
     """Build a server TLS context from a Secret. Raises :class:`BadSecret` if it is missing or invalid."""
     if secret is None:
@@ -88,7 +66,13 @@ def context_of(secret: Object | None) -> ssl.SSLContext:
         key = base64.b64decode(data["tls.key"])
     except (KeyError, ValueError):
         raise BadSecret("it has no tls.crt and tls.key") from None
-    return context(_check_chain(certificate), key)
+    from minik8s.addons.ingress import chain
+
+    try:
+        certificate = chain.check(certificate)
+    except ValueError as error:
+        raise BadSecret(str(error)) from None
+    return context(certificate, key)
 
 
 class Certificates:

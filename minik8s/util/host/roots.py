@@ -47,7 +47,7 @@ def had_cluster() -> bool:
         folders.append(invoker[0])
     for folder in folders:
         with contextlib.suppress(OSError):
-            # Earlier releases wrote no record, but the lock file of a cluster outlives its purge.
+            # stored by <= 0.4.0: no record, but the lock file of a cluster outlives its purge.
             if any(name == _RECORD or (name.startswith(".") and name.endswith(".lock")) for name in os.listdir(folder)):
                 return True
     return False

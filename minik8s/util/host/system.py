@@ -47,19 +47,21 @@ def _stat(pid: int) -> list[bytes]:
         return []
 
 
+def _psutil() -> Any:
+    import psutil
+
+    return psutil
+
+
 @contextlib.contextmanager
 def _unless_gone() -> Iterator[None]:
     """Skip the rest of the block if a process that it inspects has exited or is closed to this user."""
-    import psutil
-
-    with contextlib.suppress(psutil.Error):
+    with contextlib.suppress(_psutil().Error):
         yield
 
 
 def _process(pid: int) -> "psutil.Process":
-    import psutil
-
-    return psutil.Process(pid)
+    return _psutil().Process(pid)
 
 
 def start_time(pid: int) -> int:
@@ -142,9 +144,7 @@ def memory(pid: int) -> tuple[int, int]:
 
 def listener(port: int) -> tuple[str, int] | None:
     """Return the name and pid of the process that listens on a TCP port; None if this user can see none."""
-    import psutil
-
-    for process in psutil.process_iter():  # only root may list all connections at once on macOS
+    for process in _psutil().process_iter():  # only root may list all connections at once on macOS
         with _unless_gone():
             listeners = [connection for connection in process.net_connections("tcp") if connection.status == "LISTEN"]
             if any(connection.laddr[1] == port for connection in listeners):
@@ -204,9 +204,7 @@ def allocate(descriptor: int, offset: int, size: int) -> None:
 def mount_points() -> list[str]:
     """List all mount points, in mount order."""
     if not LINUX:
-        import psutil
-
-        return [mount.mountpoint for mount in psutil.disk_partitions(all=True)]
+        return [mount.mountpoint for mount in _psutil().disk_partitions(all=True)]
     return [mount.mount_point for mount in mounts.read()]
 
 

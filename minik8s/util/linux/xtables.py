@@ -4,12 +4,14 @@ That the program is installed proves little: each match and target is a kernel m
 So rules are added in a throw-away network namespace.
 """
 
+import os
 import shutil
 from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 
 from minik8s.util.host import programs, system
-from minik8s.util.linux import trial
+from minik8s.util.linux import syscalls
 from minik8s.util.linux.privileges import has_root
 from minik8s.util.linux.transactions import line_limit, split
 
@@ -52,7 +54,7 @@ def transactions(text: str, staging_prefixes: Mapping[str, str]) -> list[str]:
 
 @cache
 def _refusal(program: str) -> str:
-    refusal = trial.add_rules([program, "--wait", "5"], _RULES)
+    refusal = _try_rules([program, "--wait", "5"], _RULES)
     return refusal or (_incompatibility(program.removesuffix("-restore")) if has_root() else "")
 
 
@@ -63,3 +65,22 @@ def _incompatibility(program: str) -> str:
     except OSError as failure:
         return f"{program}: {failure.strerror}"
     return result.last_error if result.code and "incompatible" in result.errors else ""  # its exit code does not tell
+
+
+def _try_rules(command: list[str], rules: bytes) -> str:
+    """Run ``command`` with ``rules`` as its input, in a throw-away network namespace. Return its error, or ""."""
+    with ThreadPoolExecutor(1) as thread:  # the namespace ends with the thread
+        return thread.submit(_run_in_new_namespace, command, rules).result()
+
+
+def _run_in_new_namespace(command: list[str], rules: bytes) -> str:
+    try:
+        syscalls.unshare(syscalls.CLONE_NEWNET)
+    except OSError:  # not root
+        command = ["unshare", "--user", "--map-root-user", "--net", *command]
+    try:
+        # iptables-legacy has one lock for all namespaces, in a file that only root may open.
+        result = programs.run(command, stdin=rules, env={**os.environ, "XTABLES_LOCKFILE": os.devnull})
+    except OSError as failure:
+        return f"{command[0]}: {failure.strerror}"
+    return (result.errors.partition("\n")[0] or f"exit code {result.code}") if result.code else ""

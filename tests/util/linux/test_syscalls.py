@@ -60,7 +60,7 @@ def test_a_memfd_can_be_sealed(numbers, monkeypatch):
         file.write(b"data")
         assert os.readlink(f"/proc/self/fd/{file.fileno()}").startswith("/memfd:test")
         assert not os.get_inheritable(file.fileno())
-        fcntl.fcntl(file, syscalls.F_ADD_SEALS, syscalls.F_SEAL_WRITE)
+        fcntl.fcntl(file, 1033, 8)  # F_ADD_SEALS and F_SEAL_WRITE, which some builds of Python lack
         with pytest.raises(PermissionError):
             file.write(b"more")
 

@@ -10,7 +10,8 @@ JSON values that share no parts. Every failure is a :class:`ReadError` with the 
 - :func:`env_file`: ``--from-env-file``.
 
 Read ``source`` (bytes to text), ``scalars`` (text to values), ``builder`` (events to a document), then ``streams``.
-PyYAML is imported only when the input is not JSON. docs/reference/files.md has the rules and the limits.
+``yamltext``, and with it PyYAML, is imported only when the input is not JSON. docs/reference/files.md has the rules and
+the limits.
 """
 
 from minik8s.util.formats.reader.envfile import env_file

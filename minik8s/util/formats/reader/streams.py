@@ -8,7 +8,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from json import JSONDecodeError
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from minik8s.util.formats.reader.jsonvalues import value_at
 from minik8s.util.formats.reader.scalars import KUBECTL, Dialect
@@ -23,9 +23,6 @@ from minik8s.util.formats.reader.source import (
     read_bytes,
 )
 from minik8s.util.preemption import checkpoint
-
-if TYPE_CHECKING:
-    from minik8s.util.formats.reader.events import Events
 
 _FILE_LIMITS = Limits()
 
@@ -43,14 +40,9 @@ class Document(NamedTuple):
         """Return the line of a field, or of its nearest existing parent. This parses the text again, so use it only for
         errors.
         """
-        import yaml
+        from minik8s.util.formats.reader import yamltext
 
-        from minik8s.util.formats.reader.events import Events
-
-        try:
-            return Events(self.text, "", self.line).find(path) if self.text else self.line
-        except (yaml.YAMLError, ReadError):  # JSON that is not YAML
-            return self.line
+        return yamltext.line_of(self.text, self.line, path)
 
 
 def load_file(path: str | os.PathLike[str], dialect: Dialect = KUBECTL) -> Any:
@@ -155,71 +147,8 @@ def _split(text: str, source: str, line: int) -> Iterator[tuple[str, int]]:
 
 
 def _parse(
-    parts: Iterable[tuple[str, int]],
-    source: str,
-    dialect: Dialect,
-    limits: Limits,
-    *,
-    every: bool = False,
-    allows_duplicates: bool = False,
-    lossy: bool = False,
+    parts: Iterable[tuple[str, int]], source: str, dialect: Dialect, limits: Limits, **options: bool
 ) -> list[Document]:
-    """Parse YAML texts, given as ``(text, first line number)`` pairs, and return their documents. Each text must
-    hold at most one, unless ``every`` is set.
-    """
-    import yaml
+    from minik8s.util.formats.reader import yamltext  # JSON is read without PyYAML
 
-    from minik8s.util.formats.reader.builder import Builder, unshared
-    from minik8s.util.formats.reader.events import Events
-
-    builder = Builder(dialect, limits, lossy=lossy)
-    parsed = []
-    for part, line in parts:
-        text = part.removeprefix("\ufeff")
-        if not lossy:
-            _check_no_next_line(text, source, line)
-        events = Events(text, source, line)
-        try:
-            events.next()
-            while type(start := events.next()) is yaml.DocumentStartEvent:
-                value, duplicates = builder.build(events)
-                if builder.lost_value and not allows_duplicates:
-                    raise builder.lost_value
-                if value is not None and every:
-                    mark = start.start_mark
-                    assert mark is not None, "the parser marks every event"
-                    own_text = text[mark.index - mark.column : builder.end]
-                    parsed.append(Document(value, events.line(start), own_text, duplicates))
-                elif value is not None:
-                    parsed.append(Document(value, line, text, duplicates))
-                if not every:
-                    if not lossy:
-                        _check_rest_is_empty(events)
-                    break
-        except yaml.YAMLError as error:
-            raise events.syntax_error(error) from None
-    if builder.aliased:
-        return [item._replace(value=unshared(item.value)) for item in parsed]
-    return parsed
-
-
-def _check_no_next_line(text: str, source: str, line: int) -> None:
-    """Raise ReadError for the character NEL, which YAML would turn into a line feed or a space."""
-    if (index := text.find("\x85")) >= 0:
-        cause = 'YAML reads U+0085 as a line end; remove it, or write "\\N" in double quotes'
-        raise ReadError(source, line + text.count("\n", 0, index), cause)
-
-
-def _check_rest_is_empty(events: "Events") -> None:
-    """Raise ReadError unless only comments and empty documents follow the document that was just read."""
-    import yaml
-
-    try:
-        while type(event := events.next()) is not yaml.StreamEndEvent:
-            if isinstance(event, yaml.NodeEvent) and getattr(event, "value", None) != "":
-                raise events.error(
-                    event, "a second YAML document, which would be ignored; merge the two, or remove one"
-                )
-    except yaml.YAMLError as error:
-        cause = "the document has ended, and what follows would be ignored; check the indentation, or add a --- line"
-        raise ReadError(events.source, events.syntax_error(error).line, cause) from None
+    return [Document(*fields) for fields in yamltext.parse(parts, source, dialect, limits, **options)]
