@@ -42,6 +42,6 @@ def anonymous_access(options: Options, authenticators: list[TokenAuthenticator])
     [anonymous] = (each.anonymous for each in authenticators if isinstance(each, OpenIdTokens))
     if anonymous is None:
         return options.anonymous_auth
-    if not options.anonymous_auth:
+    if "anonymous_auth" in options.given:
         raise ValueError("--anonymous-auth cannot be set when the file of --authentication-config has anonymous")
     return frozenset(condition.path for condition in anonymous.conditions) or anonymous.enabled

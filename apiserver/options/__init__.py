@@ -141,11 +141,11 @@ class Options(UpstreamFlags, IdentityOptions, TlsOptions, Logging):
     )
     fault_injection_settings: str = flag("{}", "the faults to inject from the start, as the JSON of PUT /debug/faults")
     fault_injection_log: str = flag("", "file to which each injected fault is appended, as a line of JSON")
+    given: frozenset[str] = frozenset()
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        oidc_defaults = {name: value for name, value in vars(IdentityOptions()).items() if name.startswith("oidc_")}
-        if self.authentication_config and any(getattr(self, name) != value for name, value in oidc_defaults.items()):
+        if self.authentication_config and any(name.startswith("oidc_") for name in self.given):
             raise ValueError("--authentication-config and the --oidc-* flags are mutually exclusive")
         if self.cert_dir and not (self.tls_cert_file or self.tls_private_key_file):
             object.__setattr__(self, "tls_cert_file", os.path.join(self.cert_dir, "apiserver.crt"))

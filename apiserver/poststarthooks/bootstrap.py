@@ -11,10 +11,12 @@ import asyncio
 import ipaddress
 import logging
 import re
+from contextlib import suppress
 from pathlib import Path
 
 import orjson
 
+from minik8s.api import podnetworks
 from minik8s.apimachinery import resources
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
@@ -25,8 +27,9 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.ensure import ensure
-from minik8s.apiserver.poststarthooks import flowcontrol, noderoutes, rbac
+from minik8s.apiserver.poststarthooks import flowcontrol, rbac
 from minik8s.apiserver.registry.core.service_families import family_of
+from minik8s.apiserver.storage.store import RevisionConflict
 from minik8s.etcd_raft.client import EtcdError
 from minik8s.util import wait
 from minik8s.util.retrylog import RetryLog
@@ -70,7 +73,6 @@ async def run(context: Context) -> None:
         _LeaseEndpointReconciler(context, authentication_info).maintain(),
         registration.run(context),
         flowcontrol.run(context),
-        noderoutes.run(context),
     )
 
 
@@ -122,6 +124,16 @@ async def _ensure_roles(context: Context) -> None:
     if not context.authorizer.uses_roles:
         return
     await rbac.run(context)
+    await delete_node_routes(endpoint_of(context, "rbac.authorization.k8s.io", "clusterrolebindings"))
+
+
+async def delete_node_routes(bindings: Endpoint) -> None:
+    """Delete the binding that lets every kubelet read all Nodes. It was stored by <= 0.2.0."""
+    key = bindings.key("", podnetworks.FORMER_BINDING)
+    entry = bindings.cache.get(key)
+    if entry is not None and podnetworks.is_default_binding(bindings.decode_entry(entry)):
+        with suppress(RevisionConflict):  # another server has deleted it, or somebody has changed it
+            await bindings.store.delete(bindings.storage_key(key), entry.revision)
 
 
 async def _ensure_priority_classes(context: Context) -> None:

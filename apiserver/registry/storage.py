@@ -24,6 +24,7 @@ from minik8s.apimachinery.errors import (
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.core.node_labels import DEPRECATIONS
+from minik8s.apiserver.registry.core.persistent_volumes import validate_inline_volume
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _DEFAULT_CLASS = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
@@ -127,7 +128,11 @@ class VolumeAttachmentStrategy(Strategy):
         keep_for_status(new["metadata"], old["metadata"])
 
     def validate(self, obj: Object) -> list[FieldError]:
-        return super().validate(obj) + validate_new_attachment(obj)
+        errors = super().validate(obj) + validate_new_attachment(obj)
+        source = (obj.get("spec") or {}).get("source") or {}
+        if source.keys() == {"inlineVolumeSpec"}:
+            errors += validate_inline_volume(source["inlineVolumeSpec"], "spec.source.inlineVolumeSpec")
+        return errors
 
     def rules(self, obj: Object) -> list[FieldError]:
         return validate_attachment(obj)

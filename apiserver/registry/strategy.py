@@ -23,6 +23,7 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import schema_for, schema_of_kind
 from minik8s.apimachinery.schema.decoding import empty
 from minik8s.apimachinery.table import Column, at
+from minik8s.apiserver.migrations import GROUPS_WITH_STRICTER_RULES
 from minik8s.apiserver.registry.scale import Scaling
 from minik8s.util.formats import jsonvalue
 
@@ -47,11 +48,6 @@ _REVALIDATED = frozenset({
     "flowschemas.flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io",
     "validatingadmissionpolicies.admissionregistration.k8s.io", "ipaddresses.networking.k8s.io",
     "validatingadmissionpolicybindings.admissionregistration.k8s.io",
-})  # fmt: skip
-
-#: The groups in which earlier releases stored objects that are invalid now. An update may keep their faults.
-_GROUPS_WITH_STRICTER_RULES = frozenset({
-    "", "apps", "autoscaling", "batch", "discovery.k8s.io", "node.k8s.io", "storage.k8s.io",
 })  # fmt: skip
 
 
@@ -96,7 +92,7 @@ class Strategy:
 
     def keep_stored_defaults(self, new: Object, old: Object) -> None:
         """Before an update is defaulted, keep what an earlier release made of the same manifest, where this one would
-        choose another default or refuse it.
+        choose another default or refuse it. See :mod:`apiserver.migrations`.
         """
 
     def prepare_for_create(self, obj: Object) -> None:
@@ -207,7 +203,7 @@ class Strategy:
     def _without_stored_errors(self, field_errors: list[FieldError], new: Object, old: Object) -> list[FieldError]:
         """Return the errors of an update, without those of values that were stored before a rule became strict."""
         field_errors = address_rules.without_existing_errors(field_errors, lambda: self.rules(old))
-        if not field_errors or self.resource.group not in _GROUPS_WITH_STRICTER_RULES:
+        if not field_errors or self.resource.group not in GROUPS_WITH_STRICTER_RULES:
             return field_errors
         # Some rules spare an object with a controller, which must still be able to release it.
         old = {**old, "metadata": {**old["metadata"], "ownerReferences": meta.owner_references(new)}}

@@ -9,6 +9,7 @@ This uses undocumented attributes of uvicorn; ``tests/apiserver/test_uvicorn_hoo
 
 import asyncio
 import logging
+import re
 import socket
 import ssl
 from collections.abc import Callable
@@ -43,6 +44,8 @@ _LAST_WRITE_SECONDS = 0.05
 #: A response of this size fits in any socket's buffer.
 _UNBUFFERED_BYTES = 1 << 14
 _NOT_READ = object()
+_BAD_ESCAPE = re.compile(rb"%(?![0-9a-fA-F]{2})")
+_EXPECTATION_FAILED = b"HTTP/1.1 417 Expectation Failed\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
 _HTTP2_DEFAULTS = Http2Settings()
 
 
@@ -52,6 +55,7 @@ class Protocol(connection.Protocol):
     def __init__(self, *args: Any, http2: Http2Settings | None = None, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._http2 = http2
+        self._has_unknown_expectation = False
         self._user: User | None = None
         self._judge: object = _NOT_READ
         self._lost_callbacks: list[Callable[[], None]] = []
@@ -165,6 +169,29 @@ class Protocol(connection.Protocol):
     def on_message_begin(self) -> None:
         super().on_message_begin()
         self._lost_callbacks = []
+
+    def on_url(self, url: bytes) -> None:
+        self.url += url.replace(b"#", b"%23")  # for Go it belongs to the path or the query
+
+    def on_headers_complete(self) -> None:
+        """Refuse the heads that Go's server refuses. The parser calls :meth:`send_400_response` after the error."""
+        headers = dict(self.headers)
+        path = self.url.partition(b"?")[0]
+        if b"host" not in headers and self.parser.get_http_version() == "1.1":
+            raise ValueError("missing required Host header")
+        if b"%" in path and _BAD_ESCAPE.search(path):
+            raise ValueError("invalid URL escape")
+        if headers.get(b"expect") and b"100-continue" not in headers[b"expect"].lower():
+            self._has_unknown_expectation = True
+            raise ValueError("unknown expectation")
+        super().on_headers_complete()
+
+    def send_400_response(self, msg: str) -> None:
+        if self._has_unknown_expectation:
+            self.transport.write(_EXPECTATION_FAILED)
+            self.transport.close()
+        else:
+            super().send_400_response(msg)
 
     def overdue(self, now: float) -> bool:
         """Return whether the client has taken more than ``HEAD_SECONDS`` to send the headers of its current request, or

@@ -1,11 +1,19 @@
 """The DaemonSet controller: watches DaemonSets, Nodes and pods, and applies the plan."""
 
+from collections.abc import Mapping
+
 import orjson
 
 from minik8s.api.pod import is_ready
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.daemonset.backoff import FailedPodBackoff
-from minik8s.controllers.daemonset.placement import make_pod, should_run, target_of
+from minik8s.controllers.daemonset.placement import (
+    GENERATION_ANNOTATION,
+    GENERATION_LABEL,
+    make_pod,
+    should_run,
+    target_of,
+)
 from minik8s.controllers.daemonset.plan import Plan, reconcile
 from minik8s.controllers.deployment import template
 from minik8s.controllers.loop import BaseController, Context
@@ -188,15 +196,18 @@ class DaemonSetController(BaseController):
 def _with_current_hash(
     owner: v1.DaemonSet, history: list[v1.ControllerRevision], daemon_pods: list[v1.Pod], current_hash: str
 ) -> list[v1.Pod]:
-    """Return the pods, relabelled as current if their revision differs only in the notation of an amount.
-
-    Upstream keeps such pods too, by their template generation.
+    """Return the pods, relabelled as current if they have the set's template generation, as upstream counts them, or
+    if their revision differs only in the notation of an amount.
     """
     wanted = owner["spec"]["template"]
     equivalent = {hash_of(revision) for revision in history if template.equal(template_of(revision), wanted)}
-    equivalent.discard(current_hash)
+    generation = meta.annotations(owner).get(GENERATION_ANNOTATION)
 
     def relabelled(pod: v1.Pod) -> v1.Pod:
         return {**pod, "metadata": {**pod["metadata"], "labels": {**meta.labels(pod), POD_LABEL: current_hash}}}
 
-    return [relabelled(pod) if meta.labels(pod).get(POD_LABEL) in equivalent else pod for pod in daemon_pods]
+    def is_equivalent(labels: Mapping[str, str]) -> bool:
+        has_generation = generation is not None and labels.get(GENERATION_LABEL) == generation
+        return labels.get(POD_LABEL) != current_hash and (has_generation or labels.get(POD_LABEL) in equivalent)
+
+    return [relabelled(pod) if is_equivalent(meta.labels(pod)) else pod for pod in daemon_pods]

@@ -8,6 +8,8 @@ from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.util.history import POD_LABEL, hash_of, template_of
 
+GENERATION_ANNOTATION = "deprecated.daemonset.template.generation"
+GENERATION_LABEL = "pod-template-generation"
 _TOLERATED = (
     ("node.kubernetes.io/not-ready", "NoExecute"),
     ("node.kubernetes.io/unreachable", "NoExecute"),
@@ -72,8 +74,8 @@ def make_pod(owner: v1.DaemonSet, revision: v1.ControllerRevision, node: str) ->
     template = template_of(revision)
     template_metadata = template.get("metadata") or {}
     labels = {**(template_metadata.get("labels") or {}), POD_LABEL: hash_of(revision)}
-    if generation := meta.annotations(owner).get("deprecated.daemonset.template.generation"):
-        labels["pod-template-generation"] = generation
+    if generation := meta.annotations(owner).get(GENERATION_ANNOTATION):
+        labels[GENERATION_LABEL] = generation
     metadata: v1.ObjectMeta = {
         "generateName": f"{meta.name(owner)}-",
         "namespace": meta.namespace(owner),

@@ -3,10 +3,11 @@
 from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.deployment import status, template
-from minik8s.controllers.deployment.matching import find_new_set, find_set_to_alias
+from minik8s.controllers.deployment.matching import find_new_set
 from minik8s.controllers.deployment.plan import Plan, reconcile
 from minik8s.controllers.deployment.rollback import requested_rollback
 from minik8s.controllers.loop import BaseController, Context
+from minik8s.controllers.migrations import find_set_to_alias
 from minik8s.controllers.util import controller_ref
 from minik8s.controllers.util.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
 from minik8s.controllers.util.dependents import Dependents, selector_of

@@ -9,8 +9,8 @@ from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.meta import Object, ObjectT, ReadOnlyObject
 
 HASH_LABEL = "pod-template-hash"
-#: On a ReplicaSet or ControllerRevision: the hash of a second template that it stands for. Earlier releases took a
-#: template that had only gained or lost an empty object for unchanged. An upgrade must not roll that change out.
+#: On a ReplicaSet or ControllerRevision: the hash of a second template that it stands for. See
+#: :mod:`controllers.migrations`.
 ALIAS_ANNOTATION = "minik8s.io/template-alias"
 _MAX_NAME_LENGTH = 253
 

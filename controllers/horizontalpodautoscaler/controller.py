@@ -42,7 +42,7 @@ class StatusBuilder:
 
     def replicas(self, current: int, desired: int, *, scaled: bool = False) -> None:
         self.status |= {"currentReplicas": current, "desiredReplicas": desired}
-        if generation := self.hpa["metadata"].get("generation"):  # older releases stored none
+        if generation := self.hpa["metadata"].get("generation"):  # stored by <= 0.6.0: none
             self.status["observedGeneration"] = generation
         if scaled:
             self.status["lastScaleTime"] = self._now

@@ -219,6 +219,8 @@ class StatefulSetController(BaseController):
             name = meta.name(claim)
             message = f"PersistentVolumeClaim {name} has another controller: the retention policy is ignored for it"
             self.events.event(owner, "Warning", "ConflictingController", message)
+        if is_held and meta.is_deleting(pod) and retention.deletes(owner, "whenScaled"):
+            return False  # as upstream: scaling up again does not save the claim of a pod that is terminating
         references = retention.desired_owner_references(claim, owner, pod)
         if references is None or (is_held and not _keeps_longer(references, claim)):
             return False

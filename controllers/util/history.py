@@ -10,6 +10,7 @@ import orjson
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.deployment import template as templates
+from minik8s.controllers.migrations import revision_needs_alias
 from minik8s.controllers.util.controller_ref import ControllerRefManager, controller_index, owned_index
 from minik8s.controllers.util.dependents import selector_of
 from minik8s.kubeclient import ApiError, Client, Informer, ResourceClient
@@ -78,14 +79,6 @@ def same(revision: v1.ControllerRevision, owner: _Owner) -> bool:
     held = template_of(revision)
     wanted = owner["spec"]["template"]
     return templates.stands_for(revision, held, wanted) and templates.equal_as_text(held, wanted)
-
-
-def _needs_alias(latest: v1.ControllerRevision, owner: _Owner) -> bool:
-    """Return whether an earlier release took the latest revision for the owner's template, although they differ in an
-    empty object. See ``templates.ALIAS_ANNOTATION``.
-    """
-    is_observed = (owner.get("status") or {}).get("observedGeneration") == owner["metadata"].get("generation", 0)
-    return is_observed and templates.equal_as_text(template_of(latest), owner["spec"]["template"])
 
 
 def obsolete(history: list[v1.ControllerRevision], live: set[str], limit: int) -> list[v1.ControllerRevision]:
@@ -178,7 +171,7 @@ class ControllerHistory:
         if equal:
             renumbered = await self._api.update({**equal[-1], "revision": number})
             return self._remember(owner, renumbered)
-        if history and _needs_alias(history[-1], owner):
+        if history and revision_needs_alias(template_of(history[-1]), owner):
             aliased = await self._api.update(templates.with_alias(history[-1], owner["spec"]["template"]))
             return self._remember(owner, aliased)
         wanted = make(owner, number, collisions)

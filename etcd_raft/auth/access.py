@@ -84,7 +84,7 @@ class Auth(Services):
         return await self._change(pb.AuthRoleDeleteResponse, role_delete=request)
 
     async def role_grant_permission(self, request: Any) -> bytes:
-        # Checked here, since the log of an earlier release may hold such a grant, which must apply as it did.
+        # Checked here, since such a grant in a log that was stored by <= 0.6.0 must apply as it did.
         permission = request.perm
         is_range = permission.range_end in (b"", b"\0") or permission.key < permission.range_end
         if request.HasField("perm") and not (permission.key and is_range):

@@ -8,7 +8,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection
 
-from minik8s.api import podnetworks, volumes
+from minik8s.api import volumes
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject, annotations, labels, now_rfc3339
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
@@ -167,8 +167,6 @@ class NodeRegistration:
             },
             "spec": {},
         }
-        if options.network_credential:
-            node["metadata"]["annotations"][podnetworks.HAS_CREDENTIAL] = "true"
         if options.pod_cidr:
             networks = options.pod_cidr.split(",")
             node["spec"].update({"podCIDR": networks[0], "podCIDRs": networks})

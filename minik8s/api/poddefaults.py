@@ -36,36 +36,12 @@ def containers_of(spec: Object) -> Iterator[Object]:
 def default_template(template: Object) -> None:
     """Set the defaults of a workload's ``PodTemplateSpec``."""
     default_pod_spec(template.setdefault("spec", {}))
-    _drop_empty_overhead(template["spec"])
+    drop_empty_overhead(template["spec"])
 
 
-def _drop_empty_overhead(spec: Object) -> None:
+def drop_empty_overhead(spec: Object) -> None:
     if spec.get("overhead") == {}:
         del spec["overhead"]
-
-
-def keep_stored_pod_defaults(spec: Object, old_spec: Object) -> None:
-    """Before an updated pod spec is defaulted, keep the pull policies that an earlier release chose for its images.
-
-    Another policy would roll out a workload whose manifest has not changed.
-    """
-    _drop_empty_overhead(spec)
-    stored = {(name, holder.get(image)): holder.get(policy) for name, holder, image, policy in _image_users(old_spec)}
-    for name, holder, image, policy in _image_users(spec):
-        if holder.get(policy):
-            continue
-        former_default = _former_pull_policy(holder.get(image, ""))
-        if stored.get((name, holder.get(image))) == former_default:
-            holder[policy] = former_default
-
-
-def _image_users(spec: Object) -> Iterator[tuple[str | None, Object, str, str]]:
-    """Yield each container and image volume: its name, its object, and the fields of its image and pull policy."""
-    for container in containers_of(spec):
-        yield container.get("name"), container, "image", "imagePullPolicy"
-    for volume in spec.get("volumes") or ():
-        if "image" in volume:
-            yield volume.get("name"), volume["image"], "reference", "pullPolicy"
 
 
 def default_pod(pod: Object) -> None:
@@ -92,7 +68,7 @@ def default_pod_level_resources(spec: Object) -> None:
     A request defaults to the containers' sum, else to the limit. A limit defaults to the containers' sum if each has
     one, but to at least the request. Huge pages need a limit in only one container.
     """
-    _drop_empty_overhead(spec)
+    drop_empty_overhead(spec)
     pod_level = spec.get("resources") or {}
     limits = dict(pod_level.get("limits") or {})
     requests = pod_level.get("requests") or {}
@@ -186,14 +162,6 @@ def _default_http_get(action: Object) -> None:
 def _pull_policy(image: str) -> str:
     """Return the default pull policy: Always for the ``latest`` tag, explicit or implied, else IfNotPresent."""
     return "Always" if _LATEST_IMAGE.fullmatch(image) else "IfNotPresent"
-
-
-def _former_pull_policy(image: str) -> str:
-    """Return the default of earlier releases, which differs for a malformed name and for ``latest`` with a digest."""
-    if "@" in image:
-        return "IfNotPresent"
-    _, colon, tag = image.rpartition("/")[2].partition(":")
-    return "Always" if not colon or tag == "latest" else "IfNotPresent"
 
 
 _SOURCES_WITH_FILE_MODE = ("secret", "configMap", "downwardAPI", "projected")

@@ -8,23 +8,12 @@ from collections.abc import Iterable
 from ipaddress import IPv4Network, IPv6Network
 from typing import Any, overload
 
-from minik8s.api import hollow
 from minik8s.apimachinery.addresses import network as parse_network
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 Network = IPv4Network | IPv6Network
-#: The annotation of a Node whose kubelet reads the other Nodes with a separate credential.
-HAS_CREDENTIAL = "minik8s.io/network-credential"
 #: The ClusterRoleBinding by which 0.2.0 let kubelets read all Nodes with their own.
 FORMER_BINDING = "minik8s:node-routes"
-
-
-def needs_former_binding(node: ReadOnlyObject) -> bool:
-    """Return whether a Node has one of our kubelets that would lose its routes without :data:`FORMER_BINDING`."""
-    metadata = node["metadata"]
-    version = ((node.get("status") or {}).get("nodeInfo") or {}).get("kubeletVersion") or ""
-    keeps_routes = version.endswith("+minik8s") and hollow.LABEL not in (metadata.get("labels") or {})
-    return keeps_routes and HAS_CREDENTIAL not in (metadata.get("annotations") or {})
 
 
 def is_default_binding(binding: Object) -> bool:

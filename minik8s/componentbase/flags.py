@@ -115,7 +115,8 @@ def parse(
     """Parse ``argv`` into the ``options`` dataclass. Exits with status 2 on bad input, including a ValueError from the
     dataclass.
 
-    ``kinds`` maps each accepted kind of ``--config`` file to the function that converts it to flags.
+    ``kinds`` maps each accepted kind of ``--config`` file to the function that converts it to flags. A field ``given``
+    receives the names of the fields whose flags were set.
     """
     parser = argparse.ArgumentParser(prog=program, description=description, allow_abbrev=False)
     fields = {_name(field): field for field in dataclasses.fields(options) if field.metadata}  # type: ignore[arg-type]
@@ -135,6 +136,8 @@ def parse(
         for field in fields.values():
             if field.metadata["read"] is parts and field.name in values:  # flatten repeated comma-separated values
                 values[field.name] = tuple(itertools.chain.from_iterable(values[field.name]))
+        if hasattr(options, "given"):
+            values["given"] = frozenset(values)
         return options(**values)
     except (ValueError, OSError) as error:
         parser.error(str(error))

@@ -5,6 +5,7 @@ from minik8s.api.nodeaffinity import matches
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.daemonset.backoff import FailedPodBackoff
+from minik8s.controllers.daemonset.controller import _with_current_hash
 from minik8s.controllers.daemonset.placement import make_pod, should_run, target_of, tolerations
 from minik8s.controllers.daemonset.plan import reconcile
 from minik8s.controllers.util.history import make
@@ -152,3 +153,11 @@ def test_a_failed_pod_does_not_hold_up_the_update_of_other_nodes() -> None:
     failed, outdated = daemon("n0", "old", phase="Failed", ready=False), daemon("n1", "old")
     plan = reconcile(owner, nodes(3), [failed, outdated, daemon("n2", "old")], "new", NOW)
     assert plan.delete == [failed, outdated]
+
+
+@pytest.mark.parametrize(("generation", "expected"), [("2", "new"), ("1", "old")])
+def test_a_pod_with_the_template_generation_of_its_set_counts_as_updated(generation, expected):
+    owner = {"metadata": {"annotations": {"deprecated.daemonset.template.generation": "2"}}, "spec": {"template": {}}}
+    adopted = {"metadata": {"labels": {"controller-revision-hash": "old", "pod-template-generation": generation}}}
+    [counted] = _with_current_hash(owner, [], [adopted], "new")
+    assert counted["metadata"]["labels"]["controller-revision-hash"] == expected

@@ -2,12 +2,14 @@
 
 import copy
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.statefulset import identity, retention
+from minik8s.controllers.statefulset.controller import StatefulSetController
 from minik8s.controllers.statefulset.plan import Plan, reconcile
 from minik8s.controllers.util.history import make, obsolete
 from tests.controllers.objects import NOW, metadata, pod, rejected
@@ -196,3 +198,14 @@ def test_a_rejected_pod_is_replaced_a_second_after_its_creation() -> None:
     assert reconcile(stateful_set(), [first], "r1", "r1", NOW + 1).delete == [first]
     crashed = pod("db-0", phase="Failed", age=0)
     assert reconcile(stateful_set(), [crashed], "r1", "r1", NOW).delete == [crashed]
+
+
+@pytest.mark.parametrize(("when_scaled", "is_saved"), [("Delete", False), ("Retain", True)])
+async def test_scaling_up_again_does_not_save_the_claim_of_a_terminating_pod(when_scaled, is_saved):
+    owner = stateful_set(1, persistentVolumeClaimRetentionPolicy={"whenScaled": when_scaled})
+    metadata = {"name": f"{meta.name(owner)}-0", "uid": "pod", "deletionTimestamp": "2030-01-01T00:00:00Z"}
+    terminating = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata}
+    claim = {"metadata": {"name": "data", "ownerReferences": [meta.controller_reference(terminating)]}}
+    controller = mock.Mock(claims_api=mock.AsyncMock())
+    await StatefulSetController._sync_claim_owners(controller, owner, terminating, claim, is_held=True)
+    assert controller.claims_api.update.called == is_saved

@@ -185,7 +185,7 @@ def test_slow_client_applies_backpressure_to_the_pod(victim: Victim, upgrade: st
         b"GET / HTTP/1.1\r\nX: ",
         b"GET / HTTP/1.1\r\nX",
         b"GET /",
-        b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nX: ",
+        b"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nX: ",
     ],
     ids=["value", "name", "url", "trailer"],
 )

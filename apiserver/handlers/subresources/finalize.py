@@ -20,7 +20,7 @@ async def update(request: Request, endpoint: Endpoint, context: Context) -> Resp
         finalizers = (new.get("spec") or {}).get("finalizers")
         new["spec"] = {"finalizers": finalizers} if finalizers else {}
         field_errors = objectmeta.validate_update(new["metadata"], current["metadata"])
-        # Only if one is added: earlier releases stored invalid ones, which must stay removable one by one.
+        # Only if one is added: invalid ones were stored by <= 0.6.0, and must stay removable one by one.
         if not set(finalizers or ()) <= set((current.get("spec") or {}).get("finalizers") or ()):
             field_errors += endpoint.strategy.rules(new)
         if field_errors:

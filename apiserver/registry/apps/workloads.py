@@ -2,7 +2,7 @@
 PodTemplates.
 """
 
-from minik8s.api.poddefaults import default_template, keep_stored_pod_defaults
+from minik8s.api.poddefaults import default_template
 from minik8s.api.validation.objectmeta import NON_NEGATIVE
 from minik8s.api.validation.pod_annotations import validate_profile_annotations
 from minik8s.api.validation.pod_rules import validate_template, validate_template_metadata
@@ -14,10 +14,13 @@ from minik8s.apimachinery.errors import (
     forbidden_field,
     invalid_value,
     not_supported,
+    quote,
     required,
 )
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.schema import UndecodableKindError
 from minik8s.apimachinery.table import Column, at
+from minik8s.apiserver.migrations import keep_stored_pod_defaults, validate_unless_controlled
 from minik8s.apiserver.registry.apps.rolling import (
     validate_rolling_daemon_set,
     validate_rolling_stateful_set,
@@ -30,7 +33,6 @@ from minik8s.apiserver.registry.apps.workload_status import (
 )
 from minik8s.apiserver.registry.core.apparmor import apparmor_warnings
 from minik8s.apiserver.registry.core.pod_warnings import annotation_warnings, name_warnings, pod_warnings
-from minik8s.apiserver.registry.core.uncontrolled import validate_unless_controlled
 from minik8s.apiserver.registry.core.volume_warnings import claim_warnings
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 from minik8s.apiserver.registry.templated import (
@@ -45,6 +47,7 @@ from minik8s.apiserver.registry.templated import (
     validate_selector_unchanged,
     validate_workload_template,
 )
+from minik8s.util.strconv import parse_int64
 
 
 class Workload(Strategy):
@@ -65,7 +68,7 @@ class Workload(Strategy):
         keep_stored_pod_defaults(self.template(new).get("spec") or {}, self.template(old).get("spec") or {})
 
     def _uncontrolled_errors(self, obj: Object) -> list[FieldError]:
-        return validate_unless_controlled(obj, self.template(obj).get("spec") or {}, f"{self.template_path}.spec")
+        return validate_unless_controlled(obj, self.template(obj), self.template_path)
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
@@ -327,7 +330,7 @@ class StatefulSetStrategy(Workload):
         fields = (new["spec"].keys() | old["spec"].keys()) - set(_STATEFUL_MUTABLE)
         errors = _validate_stateful_set_pod(new["spec"])
         if errors and _validate_stateful_set_pod(old["spec"]):
-            errors = []  # stored before templates were validated: it can still be scaled and repaired
+            errors = []  # stored by <= 0.6.0: it can still be scaled and repaired
         if any(self.differs(new["spec"].get(f), old["spec"].get(f), f"spec.{f}") for f in fields):
             errors.append(forbidden_field("spec", _STATEFUL_IMMUTABLE))
         return errors
@@ -431,6 +434,9 @@ class DaemonSetStrategy(Workload):
     )
 
     def default(self, obj: Object) -> None:
+        if parse_int64(generation := meta.annotations(obj).get(_TEMPLATE_GENERATION, "0")) is None:
+            problem = f"strconv.ParseInt: parsing {quote(generation)}: invalid syntax"
+            raise UndecodableKindError("DaemonSet", "v1", "DaemonSet", problem)
         spec = obj.setdefault("spec", {})
         strategy = spec.setdefault("updateStrategy", {})
         if not strategy.get("type"):
@@ -542,7 +548,7 @@ class PodTemplateStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         errors = validate_template(obj["template"], "template")
-        return errors + validate_unless_controlled(obj, obj["template"]["spec"], "template.spec")
+        return errors + validate_unless_controlled(obj, obj["template"], "template")
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
         is_unchanged = old is not None and old["metadata"].get("generation") == obj["metadata"].get("generation")

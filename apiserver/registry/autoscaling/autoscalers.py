@@ -64,7 +64,7 @@ class AutoscalerStrategy(Strategy):
         old_behavior = old["spec"].get("behavior") or {}
         for direction, rules in ((new.get("spec") or {}).get("behavior") or {}).items():
             had_defaults = (old_behavior.get(direction) or {}).get("policies") == _default_policies(direction)
-            if rules.get("policies") == [] and had_defaults:
+            if rules.get("policies") == [] and had_defaults:  # stored by <= 0.6.0
                 del rules["policies"]
 
     def empty_status(self) -> Object:

@@ -4,6 +4,7 @@ import re
 
 from minik8s.api.poddefaults import round_resources
 from minik8s.api.validation.address_rules import validate_cidr, warn_of_cidr
+from minik8s.api.validation.alpha_annotations import validate_node_annotations
 from minik8s.api.validation.resource_rules import validate_amount
 from minik8s.api.validation.rules import struct
 from minik8s.api.validation.scheduling_rules import validate_taints
@@ -91,7 +92,8 @@ class NodeStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj.get("spec") or {}
-        return _validate_taints(spec) + _validate_resources(obj) + _validate_features(obj) + _validate_pod_cidrs(spec)
+        errors = validate_node_annotations(meta.annotations(obj), "metadata.annotations") + _validate_taints(spec)
+        return errors + _validate_resources(obj) + _validate_features(obj) + _validate_pod_cidrs(spec)
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         spec = new.get("spec") or {}

@@ -3,6 +3,7 @@
 import copy
 import posixpath
 from collections.abc import Sequence
+from dataclasses import replace
 
 from minik8s.api.poddefaults import default_network_volume, round_resources
 from minik8s.api.validation.objectmeta import IMMUTABLE
@@ -136,7 +137,7 @@ class PersistentVolumeClaimStrategy(Strategy):
         spec = dict(new["spec"])
         old_spec = dict(old["spec"])
         if spec != old_spec:
-            normalize_data_sources(old_spec)  # an older server may have stored it without this defaulting
+            normalize_data_sources(old_spec)  # stored by <= 0.6.0: without this defaulting
         errors = _validate_class_annotation_update(new, old)
         if not old_spec.get("volumeName") and "volumeName" in spec:
             spec.pop("volumeName")
@@ -419,7 +420,7 @@ class PersistentVolumeStrategy(Strategy):
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         spec = new["spec"]
         old_spec = copy.deepcopy(old["spec"])
-        default_network_volume(old_spec)  # earlier releases stored volumes without these defaults
+        default_network_volume(old_spec)  # stored by <= 0.6.0: without these defaults
         errors: list[FieldError] = []
         source_fields = (spec.keys() | old_spec.keys()) - _NON_SOURCE_FIELDS
         comparable = _without_added_expand_secret(spec, old_spec)
@@ -438,3 +439,19 @@ class PersistentVolumeStrategy(Strategy):
 
     def check_field_label(self, label: str) -> str:
         return "metadata.name" if label == "name" else super().check_field_label(label)
+
+
+def validate_inline_volume(spec: Object, path: str) -> list[FieldError]:
+    """Validate the volume's spec in a VolumeAttachment, which may have only some of its fields."""
+    errors = [] if spec.get("accessModes") else [required("spec.accessModes")]
+    errors += validate_access_modes(spec.get("accessModes"), "spec.accessModes")
+    errors += _validate_volume_source(spec) + _validate_attributes_class(spec)
+    if "csi" not in spec:
+        errors.append(required("spec.csi", "has to be specified in the context of inline volumes"))
+    unwanted = [field for field in ("claimRef", "nodeAffinity") if field in spec]
+    unwanted += [field for field in ("capacity", "storageClassName") if spec.get(field)]
+    errors += [forbidden_field(f"spec.{f}", "may not be specified in the context of inline volumes") for f in unwanted]
+    for field, only in (("persistentVolumeReclaimPolicy", "Retain"), ("volumeMode", "Filesystem")):
+        if (spec.get(field) or only) != only:
+            errors.append(forbidden_field(f"spec.{field}", f"may only be {only} in the context of inline volumes"))
+    return [replace(error, field=path + error.field.removeprefix("spec")) for error in errors]

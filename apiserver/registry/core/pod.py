@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from minik8s.api.pod import TERMINAL_PHASES
-from minik8s.api.poddefaults import default_pod, default_pod_level_resources, keep_stored_pod_defaults
+from minik8s.api.poddefaults import default_pod, default_pod_level_resources
 from minik8s.api.podresources import qos_class
 from minik8s.api.validation import objectmeta
 from minik8s.api.validation.address_rules import warn_of_ip
@@ -13,6 +13,7 @@ from minik8s.apimachinery import duration, meta
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column
+from minik8s.apiserver.migrations import keep_stored_pod_defaults, validate_unless_controlled
 from minik8s.apiserver.registry.core.apparmor import apparmor_warnings, set_profiles
 from minik8s.apiserver.registry.core.pod_label_keys import merge_label_keys
 from minik8s.apiserver.registry.core.pod_status import validate_pod_status
@@ -26,7 +27,6 @@ from minik8s.apiserver.registry.core.pod_subresources import (
 )
 from minik8s.apiserver.registry.core.pod_update import validate_pod_update
 from minik8s.apiserver.registry.core.pod_warnings import annotation_warnings, name_warnings, pod_warnings
-from minik8s.apiserver.registry.core.uncontrolled import validate_unless_controlled
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy, age
 
 __all__ = ["PodStrategy", "bind", "validate_binding"]
@@ -156,7 +156,7 @@ class PodStrategy(Strategy):
         return super().validate_update(new, old)
 
     def rules(self, obj: Object) -> list[FieldError]:
-        return validate_pod(obj) + validate_unless_controlled(obj, obj["spec"], "spec")
+        return validate_pod(obj) + validate_unless_controlled(obj, obj, "")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         return validate_pod_update(new, old)

@@ -8,6 +8,7 @@ from minik8s.api.validation.pod_annotations import validate_annotations, validat
 from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.registry.core.container_status import validate_container_reports
 
 _BUILT_IN_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 
@@ -41,6 +42,7 @@ def validate_pod_status(new: Object, old: Object) -> list[FieldError]:
         )
     errors += _validate_state_transitions(status, old_status, "ephemeralContainerStatuses", "Never", [])
     errors += _validate_claim_statuses(status.get("resourceClaimStatuses") or [], spec)
+    errors += validate_container_reports(status, spec)
     errors += _validate_addresses(status, old_status, "podIPs")
     host_ips = status.get("hostIPs") or []
     if host_ips and host_ips[0].get("ip") != status.get("hostIP", ""):

@@ -97,11 +97,6 @@ class ServiceStrategy(Strategy):
                 if ingress.get("ip"):
                     ingress.setdefault("ipMode", "VIP")
 
-    def keep_stored_defaults(self, new: Object, old: Object) -> None:
-        spec = new.get("spec") or {}
-        if spec.get("ipFamilyPolicy") == "":
-            del spec["ipFamilyPolicy"]
-
     def prepare_for_create(self, obj: Object) -> None:
         obj["status"] = {"loadBalancer": {}}
         _normalize_cluster_ips(obj["spec"], None)

@@ -101,12 +101,13 @@ def validate_signer_name(name: str, path: str) -> list[FieldError]:
     return errors + _validate_dns_labels(segments[1], names.dns1123_subdomain, path)
 
 
-def validate_signer_domain(spec: Object) -> list[FieldError]:
-    """Refuse a signer's domain of one label. Only for a new object, since earlier releases stored such names."""
+def validate_signer_domain(spec: Object, path: str = "spec") -> list[FieldError]:
+    """Refuse a signer's domain of one label. Only for a new object: such names were stored by <= 0.7.0."""
     domain, slash, _ = (spec.get("signerName") or "").partition("/")
     if not slash or "." in domain:
         return []
-    return [invalid_value("spec.signerName", domain, "should be a domain with at least two segments separated by dots")]
+    detail = "should be a domain with at least two segments separated by dots"
+    return [invalid_value(f"{path}.signerName", domain, detail)]
 
 
 def bundle_name_problems(name: str, signer: str) -> list[str]:

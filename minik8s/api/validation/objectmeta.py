@@ -91,7 +91,7 @@ def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
     if prefix and prefix != old.get("generateName"):
         errors += [invalid_value("metadata.generateName", prefix, p) for p in _path_segment_prefix(prefix)]
     finalizers = new.get("finalizers")
-    # Only if one is added: earlier releases stored invalid ones, which must stay removable one by one.
+    # Only if one is added: invalid ones were stored by <= 0.6.0, and must stay removable one by one.
     if finalizers and not set(finalizers) <= set(old.get("finalizers") or ()):
         errors += _validate_finalizers(finalizers)
     return errors + _validate_common_fields(new)

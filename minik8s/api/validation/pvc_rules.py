@@ -25,9 +25,7 @@ def validate_claim_template(template: Object, path: str) -> list[FieldError]:
     metadata = template.get("metadata") or {}
     errors = validate_annotations(metadata.get("annotations") or {}, f"{path}.metadata.annotations")
     errors += validate_labels(metadata.get("labels") or {}, f"{path}.metadata.labels")
-    others = [
-        field for field in metadata if field not in ("annotations", "labels") and metadata[field] not in (None, [])
-    ]
+    others = [field for field in metadata if field not in ("annotations", "labels") and metadata[field] is not None]
     errors += [forbidden_field(f"{path}.metadata.{field}", "cannot be set") for field in others]
     return errors + validate_claim_spec(template.get("spec") or {}, f"{path}.spec")
 

@@ -17,7 +17,7 @@ from minik8s.apimachinery.errors import (
 )
 from minik8s.apimachinery.meta import Object
 
-_MAX_ID = 0x7FFFFFFF
+MAX_ID = 0x7FFFFFFF
 _MAX_SYSCTL_LENGTH = 253
 _MAX_PROFILE_LENGTH = 4095
 _CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")
@@ -33,9 +33,9 @@ def containers_with_path(spec: Object, path: str) -> Iterator[tuple[Object, str]
 def _validate_ids(context: Object, path: str, *fields: str) -> list[FieldError]:
     """Validate the user and group IDs in these fields of a security context."""
     return [
-        invalid_value(f"{path}.{field}", context[field], names.between(0, _MAX_ID))
+        invalid_value(f"{path}.{field}", context[field], names.between(0, MAX_ID))
         for field in fields
-        if not 0 <= (context.get(field) or 0) <= _MAX_ID
+        if not 0 <= (context.get(field) or 0) <= MAX_ID
     ]
 
 
@@ -83,8 +83,8 @@ def validate_pod_security(spec: Object, path: str) -> list[FieldError]:
     field_path = f"{path}.securityContext"
     errors = _validate_ids(context, field_path, "fsGroup", "runAsUser", "runAsGroup")
     for i, group in enumerate(context.get("supplementalGroups") or ()):
-        if not 0 <= group <= _MAX_ID:
-            errors.append(invalid_value(f"{field_path}.supplementalGroups[{i}]", group, names.between(0, _MAX_ID)))
+        if not 0 <= group <= MAX_ID:
+            errors.append(invalid_value(f"{field_path}.supplementalGroups[{i}]", group, names.between(0, MAX_ID)))
     if spec.get("shareProcessNamespace") and spec.get("hostPID"):
         detail = "ShareProcessNamespace and HostPID cannot both be enabled"
         errors.append(invalid_value(f"{field_path}.shareProcessNamespace", True, detail))

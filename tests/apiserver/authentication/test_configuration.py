@@ -11,7 +11,7 @@ from minik8s.apiserver.authentication import expressions, verifier
 from minik8s.apiserver.authentication.oidc import OpenIdTokens
 from minik8s.apiserver.authentication.optional import anonymous_access
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
-from minik8s.apiserver.options import Options
+from minik8s.apiserver.options import Options, read
 from minik8s.apiserver.webhooks.generic import WebhookError
 from tests import waiting
 from tests.apiserver.authentication.identity_server import running
@@ -143,11 +143,12 @@ async def test_an_issuers_redirects_are_followed_but_not_for_ever(identities, op
         await OpenIdTokens(options).identify(token, ())
 
 
-def test_flags_that_the_file_would_override_are_refused(options):
-    with pytest.raises(ValueError, match="mutually exclusive"):
-        replace(options, oidc_groups_claim="groups")
+def test_flags_that_the_file_would_override_are_refused(options, capsys):
+    with pytest.raises(SystemExit):  # also with its default value
+        read([f"--authentication-config={options.authentication_config}", "--oidc-username-claim=sub"])
+    assert "mutually exclusive" in capsys.readouterr().err
     with pytest.raises(ValueError, match="--anonymous-auth cannot be set"):
-        anonymous_access(replace(options, anonymous_auth=False), [OpenIdTokens(options)])
+        anonymous_access(replace(options, given=frozenset({"anonymous_auth"})), [OpenIdTokens(options)])
 
 
 @pytest.mark.parametrize(

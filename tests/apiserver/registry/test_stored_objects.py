@@ -90,11 +90,6 @@ def test_a_pod_whose_spread_keys_were_not_merged_can_be_labelled():
     assert update(stored, metadata__labels={"a": "c"})["spec"] == stored["spec"]
 
 
-def test_an_old_manifest_may_repeat_an_empty_ip_family_policy():
-    stored = create(manifest("v1", "Service", spec={"ports": [{"port": 80}]}))
-    assert update(stored, spec__ipFamilyPolicy="")["spec"] == stored["spec"]
-
-
 def test_an_old_manifest_may_repeat_empty_policies_but_not_remove_others():
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
     spec = {"scaleTargetRef": target, "maxReplicas": 3, "behavior": {}}

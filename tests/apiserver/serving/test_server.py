@@ -17,7 +17,8 @@ REQUEST = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 
 
 async def application(scope: Any, receive: Any, send: Any) -> None:
-    await send({"type": "http.response.start", "status": 200, "headers": [(b"content-length", b"2")]})
+    headers = [(b"content-length", b"2"), (b"target", scope["path"].encode() + b" " + scope["query_string"])]
+    await send({"type": "http.response.start", "status": 200, "headers": headers})
     await send({"type": "http.response.body", "body": b"ok"})
 
 
@@ -71,3 +72,22 @@ async def test_a_closing_connection_is_not_logged_as_an_unfinished_response(capl
     served.stop()
     await task
     assert [record.message for record in caplog.records if record.levelname == "ERROR"] == []
+
+
+@pytest.mark.parametrize(
+    ("head", "expected"),
+    [
+        (b"GET / HTTP/1.1", b" 400 "),
+        (b"GET / HTTP/1.0", b" 200 "),
+        (b"GET /a%2 HTTP/1.1\r\nHost: x", b" 400 "),
+        (b"GET /a%20?b=% HTTP/1.1\r\nHost: x", b" 200 "),
+        (b"GET / HTTP/1.1\r\nHost: x\r\nExpect: nothing", b" 417 "),
+        (b"GET /a#b?c#d HTTP/1.1\r\nHost: x", b"target: /a#b c%23d"),
+    ],
+)
+async def test_a_head_is_read_as_by_gos_server(port, pki, head, expected):
+    context = ssl.create_default_context(cafile=str(pki.ca))
+    reader, writer = await asyncio.open_connection("127.0.0.1", port, ssl=context)
+    with contextlib.closing(writer.transport):
+        writer.write(head + b"\r\n\r\n")
+        assert expected in await reader.readuntil(b"\r\n\r\n")

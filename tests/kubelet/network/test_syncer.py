@@ -8,7 +8,6 @@ from unittest import mock
 
 import pytest
 
-from minik8s.api import podnetworks
 from minik8s.apimachinery import meta
 from minik8s.kubelet.network import routes
 from tests.apiserver.harness import ApiServer
@@ -47,7 +46,6 @@ async def test_other_nodes_are_read_with_the_network_credential(
         finally:
             await nodes.delete(other)
         assert sync.call_args.kwargs["prune"]
-    assert not podnetworks.needs_former_binding(await nodes.get(node.name))
     record_event.assert_not_called()
 
 
@@ -58,4 +56,3 @@ async def test_kubelet_without_the_credential_keeps_its_routes_and_says_what_to_
     assert "--network-kubeconfig=FILE" in record_event.call_args.args[2]
     assert list(map(meta.name, sync.call_args.args[0])) == [node.name]
     assert not sync.call_args.kwargs["prune"]
-    assert podnetworks.needs_former_binding(await node.api.resource("v1", "nodes").get(node.name))

@@ -14,9 +14,9 @@
 # Stored differently, because a change would roll out the workloads that earlier releases stored
 - why: "`divisor`, `optional` and a pull policy for an overlong image are not filled in."
   request: 'divisor=null|^small-pod: (create|store)$|image/reference="a{9}'
-- why: Claims, and amounts with an exponent, are not rounded up to thousandths.
+- why: Claims, and amounts with an exponent, are not rounded up to thousandths. Whatever reads them rounds up.
   request: 'storage="1.0005"|"cpu":"1e-4"'
-- why: The annotations that once held init containers are kept.
+- why: The annotations that once held init containers are kept. Nothing reads them.
   request: 'pod.beta.kubernetes.io/init-containers|^sources: create .*"container.apparmor'
 
 # Stored differently, to the same effect
@@ -32,18 +32,6 @@
   request: "^host-volume: create .*spec/(flocker|quobyte)="
 
 # Accepted here
-- why: Nothing reads the alpha annotations for taints, tolerations and preferAvoidPods.
-  request: scheduler.alpha.kubernetes.io/
-- why: Only CSI migration, which we lack, writes an inline volume spec.
-  request: inlineVolumeSpec
-- why: These parts of a pod's status are written only by the kubelet and the scheduler.
-  request: 'allocatedResourcesStatus|extendedResourceClaimStatus|/user/linux/|"user":\{"linux"'
-- why: An empty value counts as left out.
-  request: 'apply spec/ipFamilyPolicy=""|volumeClaimTemplate/metadata/\w+=\[\]'
-- why: A template generation that is no number counts as left out.
-  request: deprecated.daemonset.template.generation
-- why: A signer's domain may have a single label, as in what earlier releases stored.
-  request: 'signerName="a/b"'
 - why: A revision's data is compared as JSON, not with its spacing.
   request: "^revision: update$"
 
