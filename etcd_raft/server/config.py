@@ -1,6 +1,5 @@
 """The member's configuration, built from its flags and validated."""
 
-import argparse
 from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -8,6 +7,7 @@ from urllib.parse import urlsplit
 from minik8s.etcd_raft.server import flags as etcd_flags
 from minik8s.etcd_raft.server.flags import FlagError
 from minik8s.etcd_raft.tlsinfo import TLS
+from minik8s.util.formats.duration import parse_seconds
 
 #: The etcd release whose API is implemented. Clients detect features by it: kube-apiserver requests a watch's progress
 #: only from 3.5.13 on, and without that its 1.34 fails every watch that names no resourceVersion.
@@ -171,9 +171,11 @@ def _retention(mode: str, text: str) -> float:
     if text.isdigit():
         return float(int(text) * 3600 if mode == "periodic" else int(text))
     try:
-        duration = etcd_flags.seconds(text or "0")
-    except argparse.ArgumentTypeError as error:
+        duration = parse_seconds(text or "0")
+    except ValueError as error:
         raise ConfigError(f"--auto-compaction-retention: {error}") from None
+    if duration < 0:
+        raise ConfigError(f"--auto-compaction-retention: {text} is negative")
     if mode == "revision" and duration:
         raise ConfigError(
             f"--auto-compaction-retention={text} is a duration, --auto-compaction-mode=revision wants a number"

@@ -1,19 +1,19 @@
 """Parse etcd 3.5's flags from the command line, the environment (``ETCD_NAME`` for ``--name``) or ``--config-file``.
 
-Each flag is either implemented (``parser``), accepted and logged as having no effect (``NO_EFFECT``), or restricted
+Each flag is either implemented (``Flags``), accepted and logged as having no effect (``NO_EFFECT``), or restricted
 to the values that match this store's behaviour (``ONLY``), so that nobody relies on a protection that is missing.
 """
 
-import argparse
 import os
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from minik8s.componentbase.flags import declared, flag, parser_for, period, undeclared
 from minik8s.util.formats import reader
-from minik8s.util.formats.duration import SECOND, parse_nanoseconds
-from minik8s.util.strconv import parse_bool
+from minik8s.util.strconv import parse_bool, parse_int64
 
 _OFF = ("", "false", "0")
 
@@ -148,119 +148,98 @@ class FlagError(Exception):
 
 
 _UNIMPLEMENTED = NO_EFFECT | set(ONLY)
+#: Other names of flags.
+_SPELLINGS = {
+    "experimental-snapshot-catchup-entries": "snapshot-catchup-entries",
+    "watch-progress-notify-interval": "experimental-watch-progress-notify-interval",
+}
+_TLS_VERSIONS = ("", "TLS1.2", "TLS1.3")
+_DESCRIPTION = """A key-value store that speaks the etcd v3 API. Flags may also come from the environment (ETCD_NAME for
+--name). Other etcd flags are accepted if they have no effect, and rejected with a reason if they request an unsupported
+feature."""
 
 
-class _Parser(argparse.ArgumentParser):
-    #: Each flag's name, without its leading dashes -> its attribute.
-    names: Mapping[str, str] = {}
-
-    def add_argument(self, *spellings: str, **settings: Any) -> argparse.Action:
-        action = super().add_argument(*spellings, **settings)
-        self.names = {**self.names, **{flag[2:]: action.dest for flag in spellings if flag.startswith("--")}}
-        return action
+def _int64(text: str) -> int:
+    if (number := parse_int64(text)) is None:
+        raise ValueError(f"{text!r} is not an integer")
+    return number
 
 
-def parser(others: Iterable[str] = ()) -> _Parser:
-    """Build the argument parser. ``others`` are the unimplemented etcd flags to accept; adding all of them would slow
-    start-up.
-    """
-    flag_parser = _Parser(
-        prog="etcd_raft", description="A key-value store that speaks the etcd v3 API.", allow_abbrev=False,
-        epilog="Flags may also come from the environment (ETCD_NAME for --name). Other etcd flags are accepted "
-        "if they have no effect, and rejected with a reason if they request an unsupported feature.",
-    )  # fmt: skip
-    flag_parser.add_argument("--name", default="default", help="name of this member")
-    flag_parser.add_argument("--data-dir", default="", help="data directory (default NAME.etcd)")
-    flag_parser.add_argument(
-        "--config-file", default="", help="YAML file of flags; other flags and the environment are then ignored"
+@dataclass(frozen=True, kw_only=True)
+class Flags:
+    name: str = flag("default", "name of this member")
+    data_dir: str = flag("", "data directory (default: NAME.etcd)")
+    config_file: str = flag("", "YAML file of flags; other flags and the environment are then ignored")
+    listen_client_urls: str = flag("http://localhost:2379", "where to serve clients")
+    advertise_client_urls: str = flag("", "where clients reach this member (default: where it listens)")
+    listen_peer_urls: str = flag("http://localhost:2380", "where to serve the other members")
+    initial_advertise_peer_urls: str = flag("", "where the others reach this member (default: where it listens)")
+    initial_cluster: str = flag("", "NAME=PEERURL,... of all initial members")
+    initial_cluster_state: str = flag("new", "new, or existing to join a store", choices=("new", "existing"))
+    initial_cluster_token: str = flag("etcd-cluster", "tells this store from others with the same members")
+    listen_metrics_urls: str = flag("", "additional URLs that serve /health and /metrics")
+    heartbeat_interval: int = flag(100, "milliseconds")
+    election_timeout: int = flag(1000, "milliseconds")
+    cert_file: str = flag("", "certificate presented to clients")
+    key_file: str = flag("", "its private key")
+    trusted_ca_file: str = flag("", "CAs of the clients' certificates")
+    client_cert_auth: bool = flag(False, "require a certificate of clients")
+    peer_cert_file: str = flag("", "certificate presented to members")
+    peer_key_file: str = flag("", "its private key")
+    peer_trusted_ca_file: str = flag("", "CAs of the members' certificates")
+    peer_client_cert_auth: bool = flag(False, "require a certificate of members")
+    cipher_suites: str = flag("", "TLS 1.2 cipher suites, by their Go names")
+    tls_min_version: str = flag("", "TLS1.2 or TLS1.3", choices=_TLS_VERSIONS)
+    tls_max_version: str = flag("", "TLS1.2 or TLS1.3", choices=_TLS_VERSIONS)
+    quota_backend_bytes: int = flag("0", "space quota; 0 is 2 GiB", read=_int64, sign="any")
+    snapshot_count: int = flag("10000", "applied entries between two checkpoints", read=_int64)
+    snapshot_catchup_entries: int = flag(
+        5_000, "applied entries to retain, so that a slightly lagging follower needs no snapshot"
     )
-    flag_parser.add_argument("--listen-client-urls", default="http://localhost:2379")
-    flag_parser.add_argument("--advertise-client-urls", default="")
-    flag_parser.add_argument("--listen-peer-urls", default="http://localhost:2380")
-    flag_parser.add_argument("--initial-advertise-peer-urls", default="")
-    flag_parser.add_argument("--initial-cluster", default="", help="NAME=PEERURL,... of all initial members")
-    flag_parser.add_argument("--initial-cluster-state", default="new", choices=("new", "existing"))
-    flag_parser.add_argument("--initial-cluster-token", default="etcd-cluster")
-    flag_parser.add_argument(
-        "--listen-metrics-urls",
-        default="",
-        help="additional URLs that serve /health and /metrics",
+    max_request_bytes: int = flag(str(1536 * 1024), "the largest request", read=_int64)
+    max_txn_ops: int = flag(128, "the most operations in a transaction")
+    auto_compaction_mode: str = flag("periodic", "periodic or revision", choices=("periodic", "revision"))
+    auto_compaction_retention: str = flag("0", "0 is off; hours or a duration; or revisions")
+    experimental_watch_progress_notify_interval: float = period("10m", "how often an idle watch is told its revision")
+    experimental_initial_corrupt_check: bool = flag(False, "compare with the other members before serving")
+    feature_gates: str = flag("", "only InitialCorruptCheck is supported")
+    strict_reconfig_check: bool = flag(True, "refuse a change of members that would lose the quorum")
+    force_new_cluster: bool = flag(False, "go on as the only member")
+    grow_cluster: bool = flag(
+        False, "without data, wait for the first member of --initial-cluster, and join its store if it has one"
     )
-    flag_parser.add_argument("--heartbeat-interval", type=int, default=100, help="milliseconds")
-    flag_parser.add_argument("--election-timeout", type=int, default=1000, help="milliseconds")
-    for prefix, audience in (("", "clients"), ("peer-", "members")):
-        flag_parser.add_argument(f"--{prefix}cert-file", default="", help=f"certificate presented to {audience}")
-        flag_parser.add_argument(f"--{prefix}key-file", default="")
-        flag_parser.add_argument(f"--{prefix}trusted-ca-file", default="")
-        _add_boolean(flag_parser, f"--{prefix}client-cert-auth", default=False)
-    flag_parser.add_argument("--cipher-suites", default="", help="TLS 1.2 cipher suites, by their Go names")
-    flag_parser.add_argument("--tls-min-version", default="", choices=("", "TLS1.2", "TLS1.3"))
-    flag_parser.add_argument("--tls-max-version", default="", choices=("", "TLS1.2", "TLS1.3"))
-    flag_parser.add_argument("--quota-backend-bytes", type=int, default=0, help="space quota; 0 is 2 GiB")
-    flag_parser.add_argument(
-        "--snapshot-count", type=int, default=10_000, help="applied entries between two checkpoints"
+    enable_grpc_gateway: bool = flag(True, "serve the JSON gateway on the client URLs")
+    log_level: str = flag(
+        "info", "debug, info, warn or error", choices=("debug", "info", "warn", "error", "panic", "fatal")
     )
-    # etcd calls it --experimental-snapshot-catchup-entries, later --snapshot-catchup-entries.
-    flag_parser.add_argument(
-        "--snapshot-catchup-entries", "--experimental-snapshot-catchup-entries", type=int, default=5_000,
-        help="applied entries to retain, so that a slightly lagging follower needs no snapshot",
-    )  # fmt: skip
-    flag_parser.add_argument("--max-request-bytes", type=int, default=1536 * 1024)
-    flag_parser.add_argument("--max-txn-ops", type=int, default=128)
-    flag_parser.add_argument("--auto-compaction-mode", default="periodic", choices=("periodic", "revision"))
-    flag_parser.add_argument(
-        "--auto-compaction-retention", default="0", help="0 is off; hours or a duration; or revisions"
-    )
-    flag_parser.add_argument(
-        "--experimental-watch-progress-notify-interval", "--watch-progress-notify-interval", default="10m", type=seconds
-    )
-    _add_boolean(
-        flag_parser,
-        "--experimental-initial-corrupt-check",
-        default=False,
-        help="compare with the other members before serving",
-    )
-    flag_parser.add_argument("--feature-gates", default="", help="only InitialCorruptCheck is supported")
-    _add_boolean(flag_parser, "--strict-reconfig-check", default=True)
-    _add_boolean(flag_parser, "--force-new-cluster", default=False)
-    _add_boolean(
-        flag_parser,
-        "--grow-cluster",
-        default=False,
-        help="without data, wait for the first member of --initial-cluster, and join its store if it has one",
-    )
-    _add_boolean(flag_parser, "--enable-grpc-gateway", default=True, help="serve the JSON gateway on the client URLs")
-    flag_parser.add_argument(
-        "--log-level", default="info", choices=("debug", "info", "warn", "error", "panic", "fatal")
-    )
-    for name in others:
-        flag_parser.add_argument(f"--{name}", nargs="?", const="true", default=None, help=argparse.SUPPRESS)
-    return flag_parser
 
 
-def parse(argv: list[str], environment: Mapping[str, str] | None = None) -> tuple[argparse.Namespace, list[str]]:
+#: Every flag that is read or checked.
+NAMES = frozenset({*declared(Flags), *_SPELLINGS, *_UNIMPLEMENTED})
+
+
+def parse(argv: list[str], environment: Mapping[str, str] | None = None) -> tuple[Flags, list[str]]:
     """Return the parsed flags and notices to log. Raises ``FlagError``; syntax errors exit with a usage message."""
     environment = os.environ if environment is None else environment
     # Go accepts a single dash before long flags.
     argv = [re.sub(r"^-([a-z])", r"--\1", argument) for argument in argv]
-    notes: list[str] = []
     variables = {name: value for name, value in environment.items() if name.startswith("ETCD_") and value}
-    path = _flag_value(argv, "--config-file") or variables.get("ETCD_CONFIG_FILE", "")
-    if path:
+    if path := _flag_value(argv, "--config-file") or variables.get("ETCD_CONFIG_FILE", ""):
         argv = _from_file(Path(path))
-        variables = {}
-        notes.append(f"using only the flags in {path}")
-    explicit = {argument[2:].partition("=")[0] for argument in argv if argument.startswith("--")}
-    from_variables = {variable.removeprefix("ETCD_").lower().replace("_", "-") for variable in variables}
-    flag_parser = parser(_UNIMPLEMENTED & (explicit | from_variables))
-    if path and (unknown := explicit - set(flag_parser.names)):
-        raise FlagError(f"--config-file: {path}: {min(unknown)!r} is not a flag known to this store")
-    defaults, environment_notes = _from_environment(variables, flag_parser.names, explicit)
-    flag_parser.set_defaults(**defaults)
-    notes += environment_notes
-    flags = flag_parser.parse_args(argv)
-    notes += _check_unimplemented(flags)
-    return flags, notes
+        notes = [f"using only the flags in {path}"]
+        if unknown := _names_in(argv) - NAMES:
+            raise FlagError(f"--config-file: {path}: {min(unknown)!r} is not a flag known to this store")
+    else:
+        defaults, notes = _from_environment(variables, _names_in(argv))
+        argv = [*defaults, *argv]
+    argv = [re.sub(r"^--([a-z-]+)", lambda name: f"--{_SPELLINGS.get(name[1], name[1])}", each) for each in argv]
+    values, others = parser_for(Flags, "etcd_raft", _DESCRIPTION).parse_known_args(argv)
+    notes += _check_unimplemented(undeclared("etcd_raft", _UNIMPLEMENTED & _names_in(others), others))
+    return _with_gates(Flags(**vars(values))), notes
+
+
+def _names_in(argv: list[str]) -> set[str]:
+    return {argument[2:].partition("=")[0] for argument in argv if argument.startswith("--")}
 
 
 def _flag_value(argv: list[str], name: str) -> str:
@@ -273,12 +252,10 @@ def _flag_value(argv: list[str], name: str) -> str:
     return ""
 
 
-def _from_environment(
-    variables: Mapping[str, str], names: Mapping[str, str], explicit: set[str]
-) -> tuple[dict[str, str], list[str]]:
-    """Return the flag defaults that ``ETCD_*`` variables set, and notices about the variables that are unused."""
-    flags_by_variable = {f"ETCD_{name.upper().replace('-', '_')}": name for name in names}
-    defaults: dict[str, str] = {}
+def _from_environment(variables: Mapping[str, str], explicit: set[str]) -> tuple[list[str], list[str]]:
+    """Return the arguments that ``ETCD_*`` variables stand for, and notices about the variables that are unused."""
+    flags_by_variable = {f"ETCD_{name.upper().replace('-', '_')}": name for name in NAMES}
+    arguments: list[str] = []
     notes: list[str] = []
     for variable, value in variables.items():
         name = flags_by_variable.get(variable)
@@ -287,8 +264,8 @@ def _from_environment(
         elif name in explicit:
             notes.append(f"recognized environment variable {variable}, but unused: shadowed by the flag --{name}")
         else:
-            defaults[names[name]] = value  # argparse converts a default that is text as it converts a flag
-    return defaults, notes
+            arguments.append(f"--{name}={value}")
+    return arguments, notes
 
 
 def _from_file(path: Path) -> list[str]:
@@ -323,39 +300,22 @@ def _argument(name: str, value: Any) -> list[str]:
     return [f"--{name}={value}"]
 
 
-def _check_unimplemented(flags: argparse.Namespace) -> list[str]:
-    """Reject unsupported flag values and apply ``--feature-gates``. Return notices for flags without effect."""
-    notes = []
-    for name in sorted(NO_EFFECT):
-        value = getattr(flags, name.replace("-", "_"), None)
-        if value is not None:
-            notes.append(f"--{name}={value} has no effect in this store")
+def _check_unimplemented(values: Mapping[str, list[str]]) -> list[str]:
+    """Reject unsupported values. Return notices for the flags without effect."""
     for name, (allowed, reason) in ONLY.items():
-        value = getattr(flags, name.replace("-", "_"), None)
-        if value is not None and value not in allowed:
-            raise FlagError(f"--{name}={value}: {reason}")
+        if name in values and values[name][-1] not in allowed:
+            raise FlagError(f"--{name}={values[name][-1]}: {reason}")
+    return [f"--{name}={values[name][-1]} has no effect in this store" for name in sorted(NO_EFFECT & values.keys())]
+
+
+def _with_gates(flags: Flags) -> Flags:
     for gate in filter(None, flags.feature_gates.split(",")):
-        name, _, value = gate.partition("=")
+        name, _, text = gate.partition("=")
+        is_on = parse_bool(text)
+        if is_on is None:
+            raise FlagError(f"--feature-gates: {gate}: want NAME=true or NAME=false")
         if name == "InitialCorruptCheck":
-            flags.experimental_initial_corrupt_check = boolean(value)
-        elif value.lower() != "false":
+            flags = replace(flags, experimental_initial_corrupt_check=is_on)
+        elif is_on:
             raise FlagError(f"--feature-gates: {gate}: this store has no such feature")
-    return notes
-
-
-def _add_boolean(flag_parser: argparse.ArgumentParser, *names: str, default: bool, help: str | None = None) -> None:
-    flag_parser.add_argument(*names, nargs="?", const=True, default=default, type=boolean, help=help)
-
-
-def boolean(text: str) -> bool:
-    if (value := parse_bool(text)) is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is neither true nor false")
-    return value
-
-
-def seconds(text: str) -> float:
-    """Parse a Go duration such as ``1m30s`` into seconds."""
-    nanoseconds = parse_nanoseconds(text)
-    if nanoseconds is None or nanoseconds < 0:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a duration such as 10m or 1h30m")
-    return nanoseconds / SECOND
+    return flags

@@ -18,7 +18,7 @@ import dataclasses
 import itertools
 import math
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Literal, TypeVar
 
@@ -118,10 +118,8 @@ def parse(
     ``kinds`` maps each accepted kind of ``--config`` file to the function that converts it to flags. A field ``given``
     receives the names of the fields whose flags were set.
     """
-    parser = argparse.ArgumentParser(prog=program, description=description, allow_abbrev=False)
-    fields = {_name(field): field for field in dataclasses.fields(options) if field.metadata}  # type: ignore[arg-type]
-    for name, field in fields.items():
-        _add(parser, name, field)
+    parser = parser_for(options, program, description)
+    fields = declared(options)
     parser.add_argument(
         "--config",
         default=argparse.SUPPRESS,
@@ -143,21 +141,39 @@ def parse(
         parser.error(str(error))
 
 
+def declared(options: type) -> dict[str, "dataclasses.Field[Any]"]:
+    """Return the fields of a dataclass that are flags, by the flags' names."""
+    return {_name(field): field for field in dataclasses.fields(options) if field.metadata}
+
+
+def parser_for(options: type, program: str, description: str) -> argparse.ArgumentParser:
+    """Return a parser whose result has an attribute for each of the dataclass's flags that was given."""
+    parser = argparse.ArgumentParser(prog=program, description=description, allow_abbrev=False)
+    for name, field in declared(options).items():
+        _add(parser, name, field)
+    return parser
+
+
+def undeclared(program: str, names: Iterable[str], arguments: Sequence[str]) -> dict[str, list[str]]:
+    """Return the values in ``arguments`` of the flags with these names. Exits with status 2 for any other."""
+    parser = argparse.ArgumentParser(prog=program, usage=argparse.SUPPRESS, allow_abbrev=False)
+    for name in names:
+        parser.add_argument(f"--{name}", dest=name, action="append", nargs="?", const="true")
+    return {name: texts for name, texts in vars(parser.parse_args(arguments)).items() if texts}
+
+
 def _parse_arguments(parser: argparse.ArgumentParser, argv: Sequence[str] | None) -> dict[str, Any]:
     """Return the values of the declared flags. Exit unless the table of upstream's flags accepts all others."""
     values, others = parser.parse_known_args(argv)
     if not others:
         return vars(values)
     table = upstream.unimplemented_flags(parser.prog)
-    other_parser = argparse.ArgumentParser(prog=parser.prog, usage=argparse.SUPPRESS, allow_abbrev=False)
-    for name in table:
-        other_parser.add_argument(f"--{name}", dest=name, action="append", nargs="?", const="true")
-    for name, texts in vars(other_parser.parse_args(others)).items():
+    for name, texts in undeclared(parser.prog, table, others).items():
         try:
-            for text in texts or ():
+            for text in texts:
                 table[name].check(f"--{name}", text)
         except upstream.Unsupported as error:
-            other_parser.error(f"argument --{name}: {error}")
+            parser.exit(2, f"{parser.prog}: error: argument --{name}: {error}\n")
     return vars(values)
 
 
