@@ -1,6 +1,7 @@
 """Runs the API server process: the watch cache, bootstrap, compaction and the HTTP server, as concurrent tasks."""
 
 import asyncio
+import ipaddress
 import logging
 import os
 
@@ -11,17 +12,18 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.http2.connection import DEFAULT_STREAMS, Http2Settings
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.poststarthooks import bootstrap
-from minik8s.apiserver.serving import selfsigned
 from minik8s.apiserver.serving.server import build
 from minik8s.apiserver.storage.compactor import Compactor
 from minik8s.componentbase import liveness
 from minik8s.net.listeners import listen, take_over
+from minik8s.net.tls.selfsigned import write
 from minik8s.util import wait
 from minik8s.util.world import MACHINE, World, enter
 
 log = logging.getLogger("apiserver")
 #: During shutdown, how often newly started watches are closed.
 _DRAIN_POLL_SECONDS = 0.05
+_NAMES = ("localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc")
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
@@ -34,7 +36,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
     try:
         if options.cert_dir and not any(map(os.path.exists, (options.tls_cert_file, options.tls_private_key_file))):
-            selfsigned.generate(options)
+            generate(options)
         capabilities.allow_privileged = options.allow_privileged
         context = build_context(options)
         authorities = (options.client_ca_file, options.requestheader_client_ca_file)
@@ -91,3 +93,10 @@ def _app(context: Context) -> App:
     from minik8s.apiserver.audit import auditor
 
     return App(context, auditor.from_options(options))
+
+
+def generate(options: Options) -> None:
+    """Write a certificate that is valid for a year, and its key, to the files that the options name."""
+    service = ipaddress.ip_network(options.service_cluster_ip_range.split(",")[0])[1]
+    addresses = {str(service), "127.0.0.1", options.advertise_address}
+    write(options.tls_cert_file, options.tls_private_key_file, "kube-apiserver", _NAMES, addresses)

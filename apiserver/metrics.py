@@ -20,7 +20,7 @@ from prometheus_client.utils import floatToGoString
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.release import BUILD_INFO
 from minik8s.componentbase import handlererrors
-from minik8s.util.histogram import Histogram as Histogram
+from minik8s.util.histogram import Histogram
 from minik8s.util.host import system
 from minik8s.util.preemption import checkpointed
 

@@ -45,7 +45,7 @@ def _validate_signers(spec: Object, path: str) -> Iterator[FieldError]:
     for i, volume in enumerate(spec.get("volumes") or ()):
         for j, source in enumerate((volume.get("projected") or {}).get("sources") or ()):
             for kind in ("clusterTrustBundle", "podCertificate"):
-                if kind in source:
+                if kind in source and "name" not in source[kind]:
                     yield from validate_signer_domain(
                         source[kind], f"{path}.volumes[{i}].projected.sources[{j}].{kind}"
                     )

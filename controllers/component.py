@@ -2,7 +2,6 @@
 ``cmd/kube-controller-manager``.
 """
 
-import asyncio
 import logging
 
 from minik8s.apimachinery.release import BUILD_INFO
@@ -18,6 +17,7 @@ from minik8s.kubeclient.discovery import ApiResource, served
 from minik8s.kubeclient.leaderelection import LostLeadership, run_with_leader_election
 from minik8s.kubeclient.secureserving import SecureHealthServer
 from minik8s.kubeclient.sharing import Deduplicator
+from minik8s.util import retry
 from minik8s.util.retrylog import RetryLog
 from minik8s.util.world import MACHINE, World, enter
 
@@ -84,12 +84,8 @@ async def _run_controllers(
 async def _discover(client: Client) -> list[ApiResource]:
     """Fetch API discovery, with retries: while a cluster starts, a ready API server may still be slow to respond."""
     retries = RetryLog(log, client.config.server)
-    while True:
-        try:
-            return await served(client)
-        except (ApiError, TransportError) as error:
-            retries.failed("discovery", error)
-            await asyncio.sleep(0.2)
+    errors = (ApiError, TransportError)
+    return await retry.on_error(lambda: served(client), errors, lambda error: retries.failed("discovery", error), 0.2)
 
 
 def build(

@@ -8,6 +8,7 @@ import time
 from typing import TYPE_CHECKING
 
 from minik8s.componentbase import exitcause
+from minik8s.util import retry
 from minik8s.util.host import system
 
 if TYPE_CHECKING:
@@ -138,12 +139,11 @@ async def serve(config: object) -> int:
 async def _keep_ballast(config: "ServerConfig") -> None:
     from minik8s.util.host import ballast
 
-    while True:
-        try:
-            ballast.ensure(config.data_dir)
-        except OSError as error:
-            log.warning("cannot set room aside for a full disk: %s", error)
-        await asyncio.sleep(_BALLAST_SECONDS)
+    async def ensure() -> None:
+        ballast.ensure(config.data_dir)
+
+    message = "cannot set room aside for a full disk: %s"
+    await retry.forever(ensure, OSError, lambda error: log.warning(message, error), _BALLAST_SECONDS)
 
 
 async def _compact(api: "Api", config: "ServerConfig") -> None:

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.etcd_raft import bulkio, environment
-from minik8s.etcd_raft.histogram import Histogram
+from minik8s.etcd_raft.buckets import DISK
 from minik8s.etcd_raft.raft.codec import (
     decode_entry,
     decode_hard_state,
@@ -35,6 +35,7 @@ from minik8s.etcd_raft.raft.codec import (
     encode_snapshot,
 )
 from minik8s.etcd_raft.raft.messages import Entry, HardState, Snapshot
+from minik8s.util.histogram import Histogram
 from minik8s.util.host import system
 
 SEGMENT_BYTES = 16 << 20
@@ -92,7 +93,7 @@ class WAL:
         self._snapshot = Snapshot()
         self._last_index = 0
         self._average_sync_seconds = 0.0
-        self.sync_times = Histogram()
+        self.sync_times = Histogram(DISK)
 
     # ---- opening
 

@@ -2,7 +2,6 @@
 ``cmd/kube-scheduler``.
 """
 
-import asyncio
 import logging
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
@@ -44,6 +43,7 @@ from minik8s.scheduler.plugins.volume_binding import VolumeBinding
 from minik8s.scheduler.setup import Setup
 from minik8s.scheduler.volumes import Storage
 from minik8s.scheduler.workloads import WorkloadSelectors
+from minik8s.util import retry
 from minik8s.util.backoff import Backoff
 from minik8s.util.retrylog import RetryLog
 from minik8s.util.world import MACHINE, World, current_world, enter
@@ -86,18 +86,19 @@ async def served_resources(client: Client, versions: Sequence[str]) -> set[tuple
 
 async def _get_with_retry(client: Client, path: str) -> Object:
     """GET a discovery document, retrying until it succeeds. Return an empty dict for an unserved API version."""
-    delays = Backoff(0.05, cap=2.0).delays()
     retries = RetryLog(log, client.config.server)
-    while True:
-        try:
-            return await client.json("GET", path)
-        except ApiError as error:
-            if error.not_found:
-                return {}
-            retries.failed(f"cannot get {path}", error, logging.WARNING)
-        except TransportError as error:
-            retries.failed(f"cannot get {path}", error)
-        await asyncio.sleep(next(delays))
+
+    def report(error: ApiError | TransportError) -> None:
+        if isinstance(error, ApiError) and error.not_found:
+            raise error
+        retries.failed(f"cannot get {path}", error, logging.WARNING if isinstance(error, ApiError) else logging.INFO)
+
+    try:
+        return await retry.on_error(
+            lambda: client.json("GET", path), (ApiError, TransportError), report, Backoff(0.05, cap=2.0)
+        )
+    except ApiError:
+        return {}
 
 
 def _setup(

@@ -5,11 +5,13 @@ in flight. Upstream: ``pkg/scheduler/schedule_one.go``.
 """
 
 import asyncio
+import heapq
+import itertools
 import logging
 import random
 import time
-from collections.abc import Callable, Coroutine, Sequence
-from contextlib import AbstractAsyncContextManager
+from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any
 
 from minik8s.apimachinery import v1
@@ -27,7 +29,6 @@ from minik8s.scheduler.framework.node import NodeInfo
 from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.nomination import end_nomination
 from minik8s.scheduler.preemption import Candidate, NotPreempting, preempt
-from minik8s.scheduler.priority_lock import PriorityLock
 from minik8s.util import wait
 from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
@@ -39,6 +40,41 @@ log = logging.getLogger(__name__)
 _MAX_BINDINGS = 32
 #: The longest run of scheduling cycles before yielding to the event loop.
 _SLICE_SECONDS = 0.005
+
+
+class PriorityLock:
+    """A lock granted to the waiter with the highest priority, and among equals to the longest waiting."""
+
+    def __init__(self) -> None:
+        self._locked = False
+        self._waiting: list[tuple[int, int, asyncio.Future[None]]] = []
+        self._sequence = itertools.count()
+
+    @asynccontextmanager
+    async def turn(self, priority: int) -> AsyncIterator[None]:
+        """Hold the lock for the duration of an ``async with`` block."""
+        if self._locked:
+            granted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+            heapq.heappush(self._waiting, (-priority, next(self._sequence), granted))
+            try:
+                await granted
+            except asyncio.CancelledError:
+                if not granted.cancelled():  # the lock had already been granted to us
+                    self._wake_next()
+                raise
+        self._locked = True
+        try:
+            yield
+        finally:
+            self._wake_next()
+
+    def _wake_next(self) -> None:
+        while self._waiting:
+            *_, waiter = heapq.heappop(self._waiting)
+            if not waiter.done():
+                waiter.set_result(None)
+                return
+        self._locked = False
 
 
 class SchedulingLoop:

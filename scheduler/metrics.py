@@ -5,7 +5,7 @@ from functools import partial
 
 from prometheus_client import Counter, Gauge, Histogram
 
-from minik8s.util.world import MACHINE, World, current_world
+from minik8s.util.world import World, current_world
 
 _ATTEMPT_BUCKETS = tuple(0.001 * 2**n for n in range(15))
 _E2E_BUCKETS = tuple(0.01 * 2**n for n in range(20))
@@ -64,11 +64,6 @@ class _Metrics:
 
 def _metrics() -> _Metrics:
     return current_world().local(_Metrics)
-
-
-algorithm_seconds = MACHINE.local(_Metrics).algorithm_seconds
-preemption_attempts = MACHINE.local(_Metrics).preemption_attempts
-preemption_victims = MACHINE.local(_Metrics).preemption_victims
 
 
 def algorithm_ran(seconds: float) -> None:

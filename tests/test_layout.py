@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from minik8s import TOP_LEVEL
-from minik8s.checkout import source_path
 from minik8s.images import layout
 from tests.conftest import REPOSITORY
 
@@ -51,15 +50,7 @@ def is_multiple_assignment(node: ast.Assign) -> bool:
 def imports_foreign_private_name(node: ast.Import | ast.ImportFrom) -> bool:
     """Whether a statement imports another module's private name."""
     prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
-    for alias in node.names:
-        root, *path = f"{prefix}{alias.name}".split(".")
-        for depth, part in enumerate(path):
-            if root == "minik8s" and part.startswith("_") and not part.startswith("__"):
-                place = source_path("/".join(path[: depth + 1]))
-                is_module = place.is_dir() or place.with_suffix(".py").exists()
-                if not is_module:
-                    return True
-    return False
+    return any(re.match(r"minik8s\b.*\._[^_]", f"{prefix}{alias.name}") for alias in node.names)
 
 
 def layout_violations(source: str, folder: str) -> Iterator[tuple[int, str]]:
@@ -94,7 +85,7 @@ def test_only_the_images_package_spells_the_names_on_disk():
     #: By a pattern of paths, what their files must not contain. Some names are common words.
     forbidden = {
         "": r"""["'/]\\?(\.images|images\.json|in-use|held-by\.|mk8s\.local/replaced)["'/]""",
-        "imagestore/|images/|images.py|imagecommand": rf"""(/ |(Path|join)\(.*, )f?["']({names})["'/]""",
+        "imagestore/|(kubelet|minik8s)/images/|images.py|catalog.py|imagecommand": rf"""(/ |(Path|join)\(.*, )f?["']({names})["'/]""",
         "imagestore/|imagecache|layerholds": f'"(?!host")({names})"',
     }
     found = []
@@ -103,6 +94,10 @@ def test_only_the_images_package_spells_the_names_on_disk():
         patterns = [pattern for place, pattern in forbidden.items() if re.search(place, str(path))]
         found += [f"{path}: {match[0]}" for pattern in patterns for match in re.finditer(pattern, source)]
     assert not found, "use minik8s/images/layout.py:\n" + "\n".join(found)
+
+
+def test_no_module_or_package_has_an_underscore():
+    assert [str(path) for path in checked_files() if re.search(r"(^|/)_[^_]", str(path))] == []
 
 
 def test_no_test_file_is_imported():
@@ -148,7 +143,6 @@ def test_trees_are_removed_in_one_way():
         ("a = (1, 2) if b else ()", 0),
         ("from minik8s.cli.util import _warnings", 1),
         ("from minik8s.cli.util.flags import _seconds", 1),
-        ("from minik8s.cli import _kind", 0),
         ("from minik8s.cli.cmd.get import _helper", 1),
         ("from minik8s.cluster.__main__ import main", 0),
     ],

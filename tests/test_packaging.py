@@ -101,7 +101,7 @@ def test_a_project_with_packages_named_as_ours_starts_a_cluster_on_the_oldest_de
     mine = run([python, "-c", f"{imports}; print(controllers.OWNER)"], cwd=project)
     assert mine == "the operator, not minik8s: controllers\n"
     as_json = (
-        "from minik8s.etcd_raft.parity import gateway; from minik8s.etcd_raft.proto import rpc_pb2 as pb;"
+        "from minik8s.etcd_raft.server import gateway; from minik8s.etcd_raft.proto import rpc_pb2 as pb;"
         "print(gateway.to_json(pb.MemberAddRequest(peerURLs=['a'], isLearner=True)))"
     )
     assert run([python, "-c", as_json], cwd=project) == "{'peerURLs': ['a'], 'isLearner': True}\n"

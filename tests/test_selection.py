@@ -19,14 +19,14 @@ PROJECT = {
     "minik8s/testing/plugin.py": "@pytest.fixture\ndef cluster():\n    import minik8s.cluster",
     "scheduler/__init__.py": "",
     "scheduler/__main__.py": "from . import queue",
-    "scheduler/backend/queue.py": "",
+    "scheduler/queue.py": "",
     "scheduler/weights.json": "",
     "controllers/__init__.py": "",
     "controllers/registry.py": 'import_module(f"minik8s.controllers.{name}")',
-    "controllers/job.py": '"""Unlike minik8s.scheduler.backend.queue, this has no heap."""',
+    "controllers/job.py": '"""Unlike minik8s.scheduler.queue, this has no heap."""',
     "tests/__init__.py": "",
     "tests/conftest.py": "from minik8s.testing import plugin",
-    "tests/test_queue.py": "def test_it():\n    from minik8s.scheduler.backend.queue import Queue",
+    "tests/test_queue.py": "def test_it():\n    from minik8s.scheduler.queue import Queue",
     "tests/test_registry.py": "from minik8s.controllers import registry",
     "tests/test_cluster.py": "def test_it(cluster): pass",
     "tests/test_example.py": "PATH = ROOT / 'examples' / 'web.yaml'",
@@ -47,7 +47,7 @@ def _write(root, files):
 @pytest.mark.parametrize(
     ("changed", "tests"),
     [
-        ("scheduler/backend/queue.py", "cluster queue"),
+        ("scheduler/queue.py", "cluster queue"),
         ("scheduler/weights.json", "cluster queue"),
         ("controllers/job.py", "registry"),
         ("controllers/deleted.py", "old registry"),
@@ -68,7 +68,7 @@ def test_a_change_selects_the_tests_that_depend_on_it(tmp_path, changed, tests):
 
 def test_in_this_repository_a_change_to_one_component_spares_the_unit_tests_of_others():
     graph = affected.Graph(REPOSITORY)
-    found = graph.tests(["scheduler/backend/queue.py"])
+    found = graph.tests(["scheduler/queue.py"])
     assert {"tests/scheduler/backend/test_queue.py", "tests/e2e/test_smoke.py"} <= set(found)
     assert "tests/etcd_raft/test_wal.py" not in found
     assert "tests/e2e/test_smoke.py" not in graph.tests(["CONTRIBUTING.md", "tests/scheduler/backend/test_queue.py"])

@@ -13,9 +13,10 @@ from minik8s.apiserver.authentication import tokenfile, websocket, x509
 from minik8s.apiserver.authentication.requestheader import FrontProxy
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken, ServiceAccountTokens
 from minik8s.apiserver.authentication.user import ANONYMOUS, UNAUTHENTICATED_GROUP, TokenAuthenticator, User
-from minik8s.apiserver.metrics import Family, Histogram, histogram
+from minik8s.apiserver.metrics import Family, histogram
 from minik8s.apiserver.request import Request
 from minik8s.net.x509.certificate import CertificateError
+from minik8s.util.histogram import Histogram
 from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)

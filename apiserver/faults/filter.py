@@ -7,6 +7,7 @@ from itertools import islice
 from typing import Any
 from urllib.parse import urlencode
 
+import orjson
 from starlette.types import ASGIApp
 
 from minik8s.apimachinery import errors
@@ -15,18 +16,20 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.encoding.negotiation import negotiate
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.faults.injector import WRITES, Choice, Fault, Injector, Script, Target
-from minik8s.apiserver.faults.protobuf import sending_protobuf
 from minik8s.apiserver.faults.watches import FaultyWatch, wait_for_any
 from minik8s.apiserver.handlers import sockets
 from minik8s.apiserver.handlers.queryoptions import GetOptions
 from minik8s.apiserver.handlers.read import body_response
 from minik8s.apiserver.handlers.responsewriters import write_response
+from minik8s.apiserver.protobuf.encode import encode_body, encode_event
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
+from minik8s.apiserver.response import PROTOBUF
 from minik8s.apiserver.storage.store import RevisionConflict
 
 #: How many of a kind's latest changes a stale read looks through for one that it can miss.
 _STALE_CHANGES = 100
 _TIMED_OUT = "request did not complete within requested timeout - context deadline exceeded"
+_CONTENT_TYPE = (b"content-type", PROTOBUF + b";stream=watch")
 
 
 class FaultFilter:
@@ -172,3 +175,18 @@ async def _hang(request: Request, script: Script) -> None:
         connection.on_lost(disconnected.set)
     await wait_for_any([disconnected, script.released])
     raise errors.timeout(_TIMED_OUT)
+
+
+def sending_protobuf(send: Send) -> Send:
+    """Wrap the ASGI ``send`` of a watch. Each message's body must consist of whole lines."""
+
+    async def convert(message: MutableMapping[str, Any]) -> None:
+        if message["type"] == "http.response.start":
+            headers = [header for header in message["headers"] if header[0] != b"content-type"]
+            await send({**message, "headers": [*headers, _CONTENT_TYPE]})
+        else:
+            events = map(orjson.loads, message["body"].splitlines())
+            frames = [encode_event(event["type"], encode_body(event["object"])) for event in events]
+            await send({**message, "body": b"".join(frames)})
+
+    return convert

@@ -31,7 +31,7 @@ from minik8s.apiserver.poststarthooks import flowcontrol, rbac
 from minik8s.apiserver.registry.core.service_families import family_of
 from minik8s.apiserver.storage.store import RevisionConflict
 from minik8s.etcd_raft.client import EtcdError
-from minik8s.util import wait
+from minik8s.util import retry, wait
 from minik8s.util.retrylog import RetryLog
 from minik8s.util.world import current_world
 
@@ -301,23 +301,24 @@ class _LeaseEndpointReconciler:
         self._port = context.options.advertise_port or context.options.secure_port
 
     async def maintain(self) -> None:
+        retries = RetryLog(log)
+        action = "cannot renew this server's endpoint in the kubernetes Service"
         try:
-            retries = RetryLog(log)
-            while True:
-                try:
-                    if self._context.options.endpoint_reconciler_type == "lease":
-                        await self._renew()
-                        await self._publish()
-                    await self._authentication_info.publish()
-                except (StatusError, EtcdError) as error:
-                    retries.failed(
-                        "cannot renew this server's endpoint in the kubernetes Service", error, logging.WARNING
-                    )
-                    await asyncio.sleep(_RETRY_SECONDS)
-                    continue
-                await asyncio.sleep(_RENEW_SECONDS)
+            await retry.forever(
+                self._reconcile,
+                (StatusError, EtcdError),
+                lambda error: retries.failed(action, error, logging.WARNING),
+                _RENEW_SECONDS,
+                delay=_RETRY_SECONDS,
+            )
         finally:
             await self._remove_endpoint()
+
+    async def _reconcile(self) -> None:
+        if self._context.options.endpoint_reconciler_type == "lease":
+            await self._renew()
+            await self._publish()
+        await self._authentication_info.publish()
 
     async def _renew(self) -> None:
         client = self._context.store.client

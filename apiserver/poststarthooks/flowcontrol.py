@@ -16,6 +16,7 @@ from minik8s.apiserver.flowcontrol import defaults
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.ensure import ensure
 from minik8s.etcd_raft.client import EtcdError
+from minik8s.util import retry
 from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
@@ -39,21 +40,24 @@ async def run(context: Context) -> None:
         endpoint.cache.listeners.append(listen)
     await asyncio.sleep(START_DELAY_SECONDS)
     retries = RetryLog(log)
-    while True:
+    action = "cannot reconcile the default FlowSchemas and PriorityLevelConfigurations yet"
+
+    async def reconcile() -> None:
         changed.clear()
-        try:
-            for endpoint, objects in ((levels, defaults.levels()), (schemas, defaults.schemas())):
-                for obj in objects:
-                    endpoint.strategy.default(obj)
-                    await _ensure_default(endpoint, obj)
-            for entry in schemas.cache.entries():
-                await _update_dangling(schemas, entry.key, levels)
-        except (StatusError, EtcdError) as error:
-            retries.failed(
-                "cannot reconcile the default FlowSchemas and PriorityLevelConfigurations yet", error, logging.WARNING
-            )
-            await asyncio.sleep(_RETRY_SECONDS)
-            continue
+        for endpoint, objects in ((levels, defaults.levels()), (schemas, defaults.schemas())):
+            for obj in objects:
+                endpoint.strategy.default(obj)
+                await _ensure_default(endpoint, obj)
+        for entry in schemas.cache.entries():
+            await _update_dangling(schemas, entry.key, levels)
+
+    while True:
+        await retry.on_error(
+            reconcile,
+            (StatusError, EtcdError),
+            lambda error: retries.failed(action, error, logging.WARNING),
+            _RETRY_SECONDS,
+        )
         await changed.wait()
 
 

@@ -21,9 +21,7 @@ from minik8s.etcd_raft.client.connection import Connection, Stream, open_channel
 from minik8s.etcd_raft.client.errors import DeadlineExceeded, EtcdError, Unavailable
 from minik8s.etcd_raft.client.identity import StoreIdentity
 from minik8s.etcd_raft.client.results import (
-    Compare,
     DeleteResult,
-    KeyValue,
     LeaseGrant,
     LeaseTimeToLive,
     Member,
@@ -31,8 +29,6 @@ from minik8s.etcd_raft.client.results import (
     RangeResult,
     Status,
     TxnResult,
-    op_get,
-    op_put,
 )
 from minik8s.etcd_raft.client.stalls import StallDetector
 from minik8s.etcd_raft.client.watch import Watcher, WatchStream
@@ -140,21 +136,6 @@ class EtcdClient:
         request = pb.TxnRequest(compare=compare, success=success, failure=failure)
         reads_only = all(op.WhichOneof("request") == "request_range" for op in (*success, *failure))
         return TxnResult(await self._call("KV", "Txn", request, pb.TxnResponse, timeout, repeatable=reads_only))
-
-    async def compare_and_put(
-        self, key: bytes, value: bytes, mod_revision: int, *, lease: int = 0
-    ) -> tuple[int, KeyValue | None]:
-        """Put a key if its last change is at ``mod_revision`` (0: if it does not exist).
-
-        Return the new revision and None. If the condition fails, return 0 and the key's current state, which is None
-        if it does not exist or ``mod_revision`` is 0.
-        """
-        compare = Compare.mod_revision(key, "=", mod_revision)
-        result = await self.txn([compare], [op_put(key, value, lease)], [op_get(key)] if mod_revision else [])
-        if result.succeeded:
-            return result.revision, None
-        current = result.responses[0].kvs if mod_revision else ()
-        return 0, current[0] if current else None
 
     async def compact(self, revision: int, physical: bool = False, *, timeout: float | None = None) -> int:
         """Compact the history up to ``revision``. Return the store's current revision."""

@@ -18,7 +18,8 @@ from typing import Any, BinaryIO
 import lmdb
 
 from minik8s.etcd_raft import bulkio, environment
-from minik8s.etcd_raft.histogram import Histogram
+from minik8s.etcd_raft.buckets import DISK
+from minik8s.util.histogram import Histogram
 from minik8s.util.host import system
 
 # LMDB's named databases. `meta` holds individual values by name.
@@ -34,7 +35,7 @@ class Backend:
     def __init__(self, path: Path, quota: int) -> None:
         self.path = path
         self.quota = quota
-        self.commit_times = Histogram()
+        self.commit_times = Histogram(DISK)
         path.parent.mkdir(parents=True, exist_ok=True)
         # A transaction copies pages before it frees old ones: the map needs room beyond the quota.
         self._map_size = max(quota * 2, 1 << 30)

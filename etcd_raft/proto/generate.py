@@ -9,8 +9,8 @@ ROOT = checkout.LINKS
 FOLDERS = [
     ROOT / "minik8s" / name
     for name in (
-        "apiserver/encryption", "etcd_raft/proto", "kubelet/cri/remote/proto", "kubelet/volumes/csi/proto", "kubelet/cm/dra/proto",
-        "kubelet/plugins/proto", "kubelet/cm/devices/proto",
+        "apiserver/encryption", "etcd_raft/proto", "kubelet/cri/remote/proto", "kubelet/volumes/csi/proto",
+        "kubelet/cm/dra/proto", "kubelet/plugins/proto", "kubelet/cm/devices/proto",
     )
 ]  # fmt: skip
 

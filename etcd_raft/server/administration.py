@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 from minik8s.etcd_raft import bulkio
+from minik8s.etcd_raft.buckets import DISK
 from minik8s.etcd_raft.etcdutl.snapshots import export
-from minik8s.etcd_raft.histogram import Histogram
 from minik8s.etcd_raft.mvcc import errors
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.internal_pb2 import ConfChangeContext, Request
@@ -22,6 +22,7 @@ from minik8s.etcd_raft.server.member import Member
 from minik8s.etcd_raft.server.membership import member_id
 from minik8s.etcd_raft.server.services import Services
 from minik8s.util import wait
+from minik8s.util.histogram import Histogram
 
 _SNAPSHOT_CHUNK = 32 * 1024
 _READY_LEARNER = 0.9  # fraction of the leader's log that a learner needs for promotion
@@ -145,8 +146,8 @@ class Maintenance(Services):
 
     def __init__(self, member: Member) -> None:
         super().__init__(member)
-        self.defrag_times = Histogram()
-        self.snapshot_times = Histogram()
+        self.defrag_times = Histogram(DISK)
+        self.snapshot_times = Histogram(DISK)
 
     async def alarm(self, request: Any) -> bytes:
         if request.action == pb.AlarmRequest.GET:

@@ -11,6 +11,7 @@ from typing import Any
 from minik8s.etcd_raft.server.config import ServerConfig
 from minik8s.etcd_raft.server.membership import cluster_id, member_id
 from minik8s.etcd_raft.server.peers import PeerError, Transport
+from minik8s.util import retry
 from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
@@ -35,9 +36,9 @@ async def call_seed(config: ServerConfig, method: str) -> Any:
     url = next(iter(config.initial_cluster.values()))[0]
     transport = Transport(id=0, cluster=lambda: 0, tls=config.peer_tls, folder=config.data_dir)
     retries = RetryLog(log, url)
-    while True:
-        try:
-            return await transport.call_url(url, method, config.initial_advertise_peer_urls)
-        except (OSError, PeerError, asyncio.IncompleteReadError) as error:
-            retries.failed("cannot join the first member", error, logging.DEBUG)
-        await asyncio.sleep(_RETRY_SECONDS)
+    return await retry.on_error(
+        lambda: transport.call_url(url, method, config.initial_advertise_peer_urls),
+        (OSError, PeerError, asyncio.IncompleteReadError),
+        lambda error: retries.failed("cannot join the first member", error, logging.DEBUG),
+        _RETRY_SECONDS,
+    )

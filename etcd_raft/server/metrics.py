@@ -11,10 +11,10 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
-from minik8s.etcd_raft.histogram import Histogram
 from minik8s.etcd_raft.server.callcounts import CODES
 from minik8s.etcd_raft.server.config import API_VERSION, VERSION
 from minik8s.etcd_raft.server.endpoints import Api
+from minik8s.util.histogram import Histogram
 from minik8s.util.host import system
 
 
@@ -137,13 +137,11 @@ def _calls(api: Api) -> list[str]:
 
 def _histogram(name: str, times: Histogram, label: str = "") -> list[str]:
     lines = [f"# TYPE {name} histogram"]
-    total = 0
     label_prefix = f"{label}," if label else ""
-    for bound, count in times.buckets():
-        total += count
+    for bound, total in times.buckets():
         lines.append(f'{name}_bucket{{{label_prefix}le="{bound}"}} {total}')
     braces = f"{{{label}}}" if label else ""
-    return [*lines, f"{name}_sum{braces} {_number(times.sum)}", f"{name}_count{braces} {times.count}"]
+    return [*lines, f"{name}_sum{braces} {_number(times.total)}", f"{name}_count{braces} {sum(times.counts)}"]
 
 
 def _number(value: Any) -> str:

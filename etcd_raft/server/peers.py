@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.etcd_raft import bulkio
-from minik8s.etcd_raft.histogram import NETWORK, Histogram
+from minik8s.etcd_raft.buckets import NETWORK
 from minik8s.etcd_raft.mvcc.errors import StoreError
 from minik8s.etcd_raft.raft.codec import decode_message, encode_message
 from minik8s.etcd_raft.raft.messages import Message, MessageType
@@ -28,6 +28,7 @@ from minik8s.etcd_raft.tlsinfo import TLS, client_context, server_context
 from minik8s.util import wait
 from minik8s.util.backoff import Backoff
 from minik8s.util.errors import error_text
+from minik8s.util.histogram import Histogram
 from minik8s.util.host import system
 from minik8s.util.retrylog import RetryLog
 

@@ -37,7 +37,7 @@ class WatchService(Services):
 
     async def serve(self, duplex: Duplex, require_leader: bool = False) -> None:
         """Serve one watch stream until the client cancels it. Its watches outlast the client's half-close."""
-        stream = WatchStream(self, require_leader)
+        stream = WatchStream(self)
         self.streams.add(stream)
         sender = asyncio.create_task(stream.drain(duplex))
         receiver = asyncio.create_task(stream.listen(duplex))
@@ -77,7 +77,7 @@ class WatchStream:
     that the store's ``WatchHub`` delivers for them.
     """
 
-    def __init__(self, service: WatchService, require_leader: bool) -> None:
+    def __init__(self, service: WatchService) -> None:
         self._service = service
         self._hub = service.state.hub
         self._watchers: dict[int, Watcher] = {}

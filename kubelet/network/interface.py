@@ -10,8 +10,8 @@ from minik8s.kubelet.criapi import PodSandboxConfig
 class Plugins:
     """The directories of CNI configuration files and plugin binaries.
 
-    ``node_files`` and ``node_mounts`` are the files that the plugins see (:func:`kubelet.network.cnifiles.enter`), if the node
-    shares its machine.
+    ``node_files`` and ``node_mounts`` are the files that the plugins see (:func:`kubelet.network.cnifiles.enter`), if
+    the node shares its machine.
     """
 
     configurations: str

@@ -2,7 +2,7 @@
 
 ``report`` gets each error of the given types. It logs the error, or raises to end the loop::
 
-    kinds = await retry.on_error(discover, (ApiError, TransportError), partial(retries.failed, "discovery"), 0.2)
+    kinds = await retry.on_error(discover, TransportError, lambda error: retries.failed("discovery", error), 0.2)
 """
 
 import asyncio

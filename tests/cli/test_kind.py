@@ -85,7 +85,7 @@ def test_an_image_is_not_loaded_for_only_some_nodes(kind, monkeypatch):
     monkeypatch.delenv("MK8S_ALLOW_UNSUPPORTED", raising=False)
     monkeypatch.setattr(commands, "selected_home", lambda _: None)
     monkeypatch.setattr(commands, "provider_of", lambda _: SimpleNamespace(spec=SimpleNamespace(node_names=["a", "b"])))
-    monkeypatch.setattr(commands.images, "load", lambda _, image: loaded.append(image))
+    monkeypatch.setattr(commands.catalog, "load", lambda _, image: loaded.append(image))
     code, _, log = kind("load docker-image some --nodes a")
     assert (code, "cannot keep the image from b" in log) == (1, True)
     assert kind("load docker-image named --nodes a,b")[0] == kind("load docker-image all")[0] == 0

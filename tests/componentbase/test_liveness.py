@@ -17,7 +17,8 @@ from minik8s.util import wait
 
 PROGRAM = """
 import asyncio, signal, sys, threading, time
-from minik8s.componentbase import liveness, logs, process, wait
+from minik8s.componentbase import liveness, logs, process
+from minik8s.util import wait
 from minik8s.componentbase.health import HealthServer
 
 signal.signal(signal.SIGALRM, signal.SIG_DFL)

@@ -97,7 +97,7 @@ def ask(*parts, code=200, resolves=("192.0.2.1",), connection_error="", listenin
         mock.patch.object(store, "current_world", return_value=SimpleNamespace(time=lambda: NOW)),
         mock.patch.object(requests, "_resolve", mock.AsyncMock(return_value=list(resolves))),
         mock.patch.object(requests, "_connect", mock.AsyncMock(return_value=connection_error)),
-        mock.patch.object(machine, "sockets", mock.AsyncMock(return_value=sockets)),
+        mock.patch.object(machine, "_sockets", mock.AsyncMock(return_value=sockets)),
         mock.patch.object(machine, "_lacks_route", mock.AsyncMock(return_value=not is_routed)),
         mock.patch.object(requests, "_get", mock.AsyncMock(return_value=code)),
     ):

@@ -11,7 +11,7 @@ from minik8s.proxy.policies import ruleset
 from minik8s.proxy.policies.selection import PodIsolation
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.tracker import ChangeTracker
-from minik8s.util.linux import transactions
+from minik8s.util.linux import xtables
 from tests.proxy.objects import endpoint_slice, service
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("iptables-restore")]
@@ -25,7 +25,7 @@ def prefix(monkeypatch):
     command = ["unshare", "--user", "--map-root-user", "--net", sys.executable, "-c", HOLDER]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
         limit = int(holder.stdout.readline())
-        monkeypatch.setattr(transactions, "line_limit", lambda: limit)
+        monkeypatch.setattr(xtables, "line_limit", lambda: limit)
         yield "nsenter", f"--target={holder.pid}", "--user", "--net", "--preserve-credentials"
         holder.communicate("\n")
 

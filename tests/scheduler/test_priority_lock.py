@@ -1,6 +1,6 @@
 import asyncio
 
-from minik8s.scheduler.priority_lock import PriorityLock
+from minik8s.scheduler.loop import PriorityLock
 from tests.waiting import stretched
 
 

@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Iterator
 
 from minik8s.apiserver.admission.chain import Attributes
-from minik8s.apiserver.metrics import Family, Histogram, Labels, Metrics, counter, exposition, histogram
+from minik8s.apiserver.metrics import Family, Labels, Metrics, counter, exposition, histogram
+from minik8s.util.histogram import Histogram
 
 _BOUNDS = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5, 10, 25)
 _PREFIX = "apiserver_admission_webhook"

@@ -136,6 +136,14 @@ def _fill(node: Schema, data: dict[str, Any]) -> None:
         # An empty list is meaningful here: it resets the owners.
         node.fields["managedFields"].keep = True
         node.always = ()  # creationTimestamp is left out when there is none (``omitzero``, since v1.34)
+    if node.name == "io.k8s.api.core.v1.PersistentVolumeClaimTemplate":
+        # Its validation refuses these lists also if they are empty.
+        metadata = node.fields["metadata"]
+        metadata.schema = Schema("object", metadata.schema.go)
+        metadata.schema.name = _OBJECT_META
+        _fill(metadata.schema, _parse(_OBJECT_META))
+        for name in ("finalizers", "ownerReferences"):
+            metadata.schema.fields[name].keep = True
 
 
 def _is_always_written(field: Field) -> bool:

@@ -30,10 +30,8 @@ def run(home: Home, stored: Spec | None, progress: Progress) -> None:
 
 
 async def retire(client: Client) -> None:
-    """Delete the binding, unless the user has edited it or a kubelet still needs it."""
+    """Delete the binding, unless the user has edited it."""
     bindings = client.resource("rbac.authorization.k8s.io/v1", "clusterrolebindings")
     found = (await bindings.list(field_selector=f"metadata.name={podnetworks.FORMER_BINDING}"))["items"]
     if any(map(podnetworks.is_default_binding, found)):
-        nodes = (await client.resource("v1", "nodes").list())["items"]
-        if not any(map(podnetworks.needs_former_binding, nodes)):
-            await bindings.delete(podnetworks.FORMER_BINDING)
+        await bindings.delete(podnetworks.FORMER_BINDING)

@@ -10,8 +10,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource, lookup
 from minik8s.apiserver.admission.chain import Attributes
-from minik8s.apiserver.admission.noderestriction import NodeRestriction, check_token
-from minik8s.apiserver.admission.nodetokens import check_audience
+from minik8s.apiserver.admission.noderestriction import NodeRestriction, check_audience, check_token
 from minik8s.apiserver.authentication.user import User
 
 KUBELET = User("system:node:n1", ("system:nodes",))

@@ -1,7 +1,7 @@
 """The Available condition that follows from an APIService's Service and Endpoints."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.aggregation.conditions import after_discovery_check, unreachable
+from minik8s.apiserver.aggregation.provider import after_discovery_check, unreachable
 
 REFERENCE = {"namespace": "shop", "name": "api", "port": 443}
 SERVICE: Object = {"spec": {"type": "ClusterIP", "ports": [{"name": "https", "port": 443}]}}

@@ -5,14 +5,13 @@ import ssl
 import pytest
 from cryptography import x509
 
-from minik8s.apiserver import options
-from minik8s.apiserver.serving import selfsigned
+from minik8s.apiserver import component, options
 
 FLAGS = ["--etcd-servers=http://127.0.0.1:1", "--client-ca-file=ca.crt", "--bind-address=127.0.0.2"]
 
 
 def test_generated_certificate_names_the_server_and_its_key_is_private(tmp_path):
-    selfsigned.generate(options.read([*FLAGS, f"--cert-dir={tmp_path}/new"]))
+    component.generate(options.read([*FLAGS, f"--cert-dir={tmp_path}/new"]))
     certificate, key = tmp_path / "new/apiserver.crt", tmp_path / "new/apiserver.key"
     ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key)
     [names] = x509.load_pem_x509_certificate(certificate.read_bytes()).extensions

@@ -111,5 +111,4 @@ def test_other_values_are_refused_with_the_reason(argument, error, capsys):
 
 
 def test_store_knows_all_of_etcds_flags():
-    implemented = re.findall(r"--([\w-]+)", etcd_flags.parser().format_help())
-    assert set(NAMES["etcd"]["flags"].split()) <= {*implemented, *etcd_flags.NO_EFFECT, *etcd_flags.ONLY}
+    assert set(NAMES["etcd"]["flags"].split()) <= etcd_flags.NAMES

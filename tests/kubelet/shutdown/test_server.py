@@ -114,7 +114,7 @@ async def test_without_grace_only_pods_that_never_restart_are_stopped_and_marked
 async def test_containerized_kubelet_stops_its_pods_on_sigterm_and_then_itself(node: Node, monkeypatch) -> None:
     handlers = {}
     raised = []
-    monkeypatch.setattr(component, "_containerized", SimpleNamespace(is_enabled=lambda: True))
+    monkeypatch.setattr(component, "containerized", SimpleNamespace(is_enabled=lambda: True))
     monkeypatch.setattr(asyncio.get_running_loop(), "add_signal_handler", handlers.__setitem__)
     monkeypatch.setattr(signal, "raise_signal", raised.append)
     await node.start()
