@@ -23,7 +23,7 @@ from minik8s.util.world import MACHINE, World, enter
 log = logging.getLogger("apiserver")
 #: During shutdown, how often newly started watches are closed.
 _DRAIN_POLL_SECONDS = 0.05
-_NAMES = ("localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc")
+_CERTIFICATE_NAMES = ("localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc")
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
@@ -36,7 +36,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
     try:
         if options.cert_dir and not any(map(os.path.exists, (options.tls_cert_file, options.tls_private_key_file))):
-            generate(options)
+            _generate_certificate(options)
         capabilities.allow_privileged = options.allow_privileged
         context = build_context(options)
         authorities = (options.client_ca_file, options.requestheader_client_ca_file)
@@ -95,8 +95,8 @@ def _app(context: Context) -> App:
     return App(context, auditor.from_options(options))
 
 
-def generate(options: Options) -> None:
+def _generate_certificate(options: Options) -> None:
     """Write a certificate that is valid for a year, and its key, to the files that the options name."""
     service = ipaddress.ip_network(options.service_cluster_ip_range.split(",")[0])[1]
     addresses = {str(service), "127.0.0.1", options.advertise_address}
-    write(options.tls_cert_file, options.tls_private_key_file, "kube-apiserver", _NAMES, addresses)
+    write(options.tls_cert_file, options.tls_private_key_file, "kube-apiserver", _CERTIFICATE_NAMES, addresses)

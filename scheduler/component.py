@@ -88,7 +88,7 @@ async def _get_with_retry(client: Client, path: str) -> Object:
     """GET a discovery document, retrying until it succeeds. Return an empty dict for an unserved API version."""
     retries = RetryLog(log, client.config.server)
 
-    def report(error: ApiError | TransportError) -> None:
+    def report(error: Exception) -> None:
         if isinstance(error, ApiError) and error.not_found:
             raise error
         retries.failed(f"cannot get {path}", error, logging.WARNING if isinstance(error, ApiError) else logging.INFO)

@@ -448,7 +448,7 @@ def validate_inline_volume(spec: Object, path: str) -> list[FieldError]:
     errors += _validate_volume_source(spec) + _validate_attributes_class(spec)
     if "csi" not in spec:
         errors.append(required("spec.csi", "has to be specified in the context of inline volumes"))
-    unwanted = [field for field in ("claimRef", "nodeAffinity") if field in spec]
+    unwanted: list[str] = [field for field in ("claimRef", "nodeAffinity") if field in spec]
     unwanted += [field for field in ("capacity", "storageClassName") if spec.get(field)]
     errors += [forbidden_field(f"spec.{f}", "may not be specified in the context of inline volumes") for f in unwanted]
     for field, only in (("persistentVolumeReclaimPolicy", "Retain"), ("volumeMode", "Filesystem")):

@@ -18,18 +18,14 @@ from minik8s.apiserver.registry.core.apparmor import apparmor_warnings, set_prof
 from minik8s.apiserver.registry.core.pod_label_keys import merge_label_keys
 from minik8s.apiserver.registry.core.pod_status import validate_pod_status
 from minik8s.apiserver.registry.core.pod_subresources import (
-    bind,
     keep_all_but_ephemeral_containers,
     keep_all_but_resources,
-    validate_binding,
     validate_ephemeral_containers_update,
     validate_resize,
 )
 from minik8s.apiserver.registry.core.pod_update import validate_pod_update
 from minik8s.apiserver.registry.core.pod_warnings import annotation_warnings, name_warnings, pod_warnings
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy, age
-
-__all__ = ["PodStrategy", "bind", "validate_binding"]
 
 _COLUMNS = (
     NAME,

@@ -36,16 +36,6 @@ def bind(pod: Object, node: str, annotations: dict[str, str] | None = None, now:
     meta.set_condition(pod.setdefault("status", {}), condition, now)
 
 
-def validate_binding(binding: Object) -> list[FieldError]:
-    target = binding.get("target") or {}
-    field_errors: list[FieldError] = []
-    if target.get("kind", "") not in ("", "Node"):
-        field_errors.append(errors.not_supported("target.kind", target["kind"], ("Node", "<empty>")))
-    if not target.get("name"):
-        field_errors.append(errors.required("target.name"))
-    return field_errors
-
-
 # --- ephemeral containers ---------------------------------------------------------------------------------------
 
 

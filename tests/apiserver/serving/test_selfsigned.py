@@ -11,7 +11,7 @@ FLAGS = ["--etcd-servers=http://127.0.0.1:1", "--client-ca-file=ca.crt", "--bind
 
 
 def test_generated_certificate_names_the_server_and_its_key_is_private(tmp_path):
-    component.generate(options.read([*FLAGS, f"--cert-dir={tmp_path}/new"]))
+    component._generate_certificate(options.read([*FLAGS, f"--cert-dir={tmp_path}/new"]))
     certificate, key = tmp_path / "new/apiserver.crt", tmp_path / "new/apiserver.key"
     ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key)
     [names] = x509.load_pem_x509_certificate(certificate.read_bytes()).extensions

@@ -10,7 +10,8 @@ import pytest
 from minik8s.api.poddefaults import default_template
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import by_kind
-from minik8s.apiserver.registry.core.pod import PodStrategy, bind, validate_binding
+from minik8s.apiserver.registry.core.pod import PodStrategy
+from minik8s.apiserver.registry.core.pod_subresources import bind
 from tests.apiserver.registry.made import changed, create, pod, refusals, row, strategy_of, update, update_refusals
 
 POD = by_kind("v1", "Pod")
@@ -290,10 +291,6 @@ def test_pod_can_be_bound_only_once() -> None:
     ]
     with pytest.raises(ValueError, match='pod p is already assigned to node "n1"'):
         bind(made, "n2")
-    assert [str(e) for e in validate_binding({"target": {"kind": "Rack"}})] == [
-        'target.kind: Unsupported value: "Rack": supported values: "Node", "<empty>"',
-        "target.name: Required value",
-    ]
 
 
 def test_deletion_grace_period_is_zero_for_unscheduled_or_finished_pods() -> None:
