@@ -144,7 +144,7 @@ def test_a_file_with_an_unknown_key_is_refused(tmp_path: Path) -> None:
         ("--auto-tls=true", "certificates are not generated"),
         ("--discovery=https://discovery.etcd.io/x", "no discovery"),
         ("--cipher-suites=TLS_RSA_WITH_RC4_128_SHA", "unexpected TLS cipher suite"),
-        ("--auto-compaction-retention=soon", "not a duration"),
+        ("--auto-compaction-retention=soon", "invalid duration"),
         ("--feature-gates=Magic=true", "no such feature"),
         ("--election-timeout=100", "at least 5 times"),
         ("--initial-cluster=default=http://localhost:2380,b=http://localhost:2380", "duplicate URL"),

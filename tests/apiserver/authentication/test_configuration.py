@@ -145,7 +145,13 @@ async def test_an_issuers_redirects_are_followed_but_not_for_ever(identities, op
 
 def test_flags_that_the_file_would_override_are_refused(options, capsys):
     with pytest.raises(SystemExit):  # also with its default value
-        read([f"--authentication-config={options.authentication_config}", "--oidc-username-claim=sub"])
+        read(
+            [
+                "--etcd-servers=http://127.0.0.1:1",
+                f"--authentication-config={options.authentication_config}",
+                "--oidc-username-claim=sub",
+            ]
+        )
     assert "mutually exclusive" in capsys.readouterr().err
     with pytest.raises(ValueError, match="--anonymous-auth cannot be set"):
         anonymous_access(replace(options, given=frozenset({"anonymous_auth"})), [OpenIdTokens(options)])
