@@ -110,7 +110,7 @@ def check_store(options: NameOptions) -> None:
         raise ClusterError("\n".join(problems))
     home = _beside_data(options, "store check")
     spec = repair.local_spec(home)
-    problems = repair.problems(home, repair.examine(home, spec))
+    problems = repair.problems(home, repair.examine(home))
     problems += asyncio.run(storepeers.problems(home, spec, is_running=provider_of(home).is_running()))
     if problems:
         raise ClusterError("\n".join(problems))

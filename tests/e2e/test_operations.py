@@ -161,7 +161,7 @@ def assert_serves(cluster):
 def test_a_rotation_that_an_earlier_release_left_halfway_is_finished(guarded):
     """That release kept no journal, and deleted the CAs' ConfigMaps before it replaced the keys one by one."""
     guarded.down()
-    contents = repair.newest_of_quorum(guarded.home, guarded.spec)
+    contents = repair.newest_of_quorum(guarded.home)
     deleted = [key for key in contents.values if key.endswith(("/kube-root-ca.crt", "-apiserver-authentication"))]
     datadirs.rebuild(guarded.home, guarded.spec, contents.source, dict.fromkeys(deleted), rewinds=True)
     rejoin.replace_keys(guarded.home, ("ca",))

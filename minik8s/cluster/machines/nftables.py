@@ -9,12 +9,11 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host.firewall import packetfilter
-from minik8s.cluster.machines import firewall
+from minik8s.cluster.host.firewall import packetfilter, tables
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
-from minik8s.util.linux import nftcommands
-from minik8s.util.linux.nftables import IP, Nftables
+from minik8s.util.linux import nftables, nftcommands
+from minik8s.util.linux.nftables import ACCEPT, IP, Nftables
 
 #: What a kubelet leaves in a joined host's ruleset. The proxy removes its own tables.
 _KUBELET_TABLES = ("mk8s-masquerade", "mk8s-hostports")
@@ -124,7 +123,7 @@ def write(spec: Spec, forward_rules: Sequence[str], hooks: Mapping[Hook, Sequenc
     except OSError as error:
         raise ClusterError(f"cannot write the rules for the other machines: {error}") from None
     try:
-        firewall.allow(spec, gateway_link)
+        _open_firewall(spec, gateway_link)
     except OSError as error:
         raise ClusterError(f"cannot open the firewall for the other machines: {error}") from None
 
@@ -136,14 +135,50 @@ def has_rules(spec: Spec) -> bool:
             has_forward_rules = netlink.has_rule(IP, table_of(spec))
         else:
             has_forward_rules = netlink.has_rule(IP, spec.bridge, packetfilter.JOINED)
-    return has_forward_rules and firewall.is_open(spec)
+    return has_forward_rules and _is_firewall_open(spec)
 
 
 def remove(spec: Spec, *, joined: bool) -> None:
     """Undo :func:`write`. The cluster's own table goes with its bridge."""
     try:
-        firewall.revoke(spec)
         with Nftables() as netlink:
+            tables.delete_rules(netlink, _comment(spec))
             netlink.delete_tables([table_of(spec), *(_KUBELET_TABLES if joined else ())])
     except OSError as error:
         raise ClusterError(f"cannot remove the rules for the other machines: {error}") from None
+
+
+# -- the host's firewall --
+
+
+def _comment(spec: Spec) -> str:
+    return f"minik8s {spec.bridge} machines"
+
+
+def _open_firewall(spec: Spec, gateway_link: str) -> None:
+    """Let other tables pass what this host forwards for a cluster on several machines, and the gateway's API calls.
+
+    Our own table must then reject what is not the cluster's. Raises OSError.
+    """
+    with Nftables() as netlink:
+        wanted = {}
+        for chain, _ in tables.denying(netlink):
+            if chain.family == nftables.IP6:
+                continue
+            ipv4 = nftables.nfproto(IP) if chain.family == nftables.INET else b""
+            if chain.hook == nftables.FORWARD:
+                wanted[chain] = [ipv4 + match(spec.subnet) + ACCEPT for match in (nftables.saddr, nftables.daddr)]
+            elif chain.hook == nftables.INPUT and gateway_link:
+                wanted[chain] = packetfilter.nftables_input_rules(spec, gateway_link, chain)
+        tables.replace(netlink, wanted, _comment(spec))
+
+
+def _is_firewall_open(spec: Spec) -> bool:
+    """Return whether the forward chains that :func:`_open_firewall` can change have its rules. Raises OSError."""
+    with Nftables() as netlink:
+        owned = netlink.owned_tables()
+        return all(
+            tables.has_rules(chain, rules, _comment(spec))
+            for chain, rules in tables.denying(netlink)
+            if chain.hook == nftables.FORWARD and chain.family != nftables.IP6 and chain.table not in owned
+        )

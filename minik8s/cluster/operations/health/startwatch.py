@@ -161,7 +161,7 @@ class StartWatch:
         if not provider.data.is_beside_data:
             with contextlib.redirect_stdout(io.StringIO()):
                 return self._beside_data("check")
-        return "\n".join(repair.problems(provider.home, repair.examine(provider.home, provider.spec)))
+        return "\n".join(repair.problems(provider.home, repair.examine(provider.home)))
 
     def explained(self, error: ClusterError) -> ClusterError:
         """Return the error of a failed start, with the lockouts and the crash that may have caused it."""
@@ -185,7 +185,7 @@ def store_answers(provider: Diagnosis) -> bool:
     """Return whether a quorum of the store answers: directly or, if it has no member here, through the API."""
     if provider.data.members():
         with contextlib.suppress(ClusterError, OSError):  # its credentials are damaged or missing
-            return bool(repair.answering_member(provider.home, provider.spec))
+            return bool(repair.answering_member(provider.home))
     return asyncio.run(_api_reaches_store(provider))
 
 

@@ -43,7 +43,7 @@ class StoreWatch:
             return
         tolerated_failures = (len(self._spec.members) - 1) // 2
         if len(self.damaged) >= tolerated_failures:
-            report = await asyncio.to_thread(repair.examine, self._home, self._spec)
+            report = await asyncio.to_thread(repair.examine, self._home)
             raise _Diagnosis("\n".join(repair.problems(self._home, report)))
         self._progress.note(repair.describe_damage(self._home, member, reason))
         self.damaged.add(member)

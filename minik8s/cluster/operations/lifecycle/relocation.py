@@ -151,7 +151,7 @@ def update_store(home: Home, spec: Spec, progress: Progress) -> None:
 def _rewrite_store(home: Home, spec: Spec, progress: Progress) -> None:
     if not any(inventory.has_store_data(member.directory) for member in store_members(home).values()):
         return
-    contents = repair.newest_of_quorum(home, spec)
+    contents = repair.newest_of_quorum(home)
     changes = localize.changes(contents.values, spec, home, inventory.relocated_from(home))
     has_peers = len(contents.peers) > 1 or len(spec.members) > 1
     peers_changed = has_peers and contents.peers != sorted(datadirs.peer_urls(home, spec).values())

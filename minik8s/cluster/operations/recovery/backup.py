@@ -168,15 +168,14 @@ def _check_volumes(contents: Inventory, volumes: list[localize.Volume], home: Ho
 
 def _save_store(provider: Handle, target: Path) -> None:
     home = provider.home
-    spec = provider.spec
-    if member := repair.answering_member(home, spec):
+    if member := repair.answering_member(home):
         asyncio.run(_download_snapshot(home, member, target))
     elif provider.is_running():
         raise ClusterError(
             f"the store does not answer; to save its files, stop it first: {provider.stop_command}{disk.hint(home)}"
         )
     else:
-        datadirs.export(home, repair.newest_of_quorum(home, spec).source, target)
+        datadirs.export(home, repair.newest_of_quorum(home).source, target)
 
 
 async def _download_snapshot(home: Home, member: str, target: Path) -> None:

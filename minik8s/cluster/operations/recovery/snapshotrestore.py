@@ -38,7 +38,7 @@ def restore_snapshot(
         journal = Journal(home, "restore-keys" if keys else "restore-snapshot", shlex.join(command))
         wanted = _restorable(saved, keys, spec, home, progress)
         needs_rebuild = keys and not rebuilding.elsewhere(home, spec)
-        member = "" if needs_rebuild else repair.answering_member(home, spec)
+        member = "" if needs_rebuild else repair.answering_member(home)
         counts = []
 
         def write() -> None:
@@ -47,7 +47,7 @@ def restore_snapshot(
             counts.append(len(wanted) if keys else asyncio.run(_restore_live(home, member, wanted)))
 
         def source() -> Contents | None:
-            contents = repair.newest_of_quorum(home, spec) if keys else repair.examine(home, spec).newest()
+            contents = repair.newest_of_quorum(home) if keys else repair.examine(home).newest()
             rebuilding.require_all_local(home, spec, contents)
             return contents
 
@@ -70,7 +70,7 @@ def _verification(provider: Handle, wanted: snapshots.Snapshot, keys: list[str],
     """Choose the phase that waits for the ``wanted`` workloads and, with ``keys``, for those that stay."""
     home = provider.home
     spec = provider.spec
-    contents = repair.examine(home, spec).newest() if keys else None
+    contents = repair.examine(home).newest() if keys else None
     present = contents.values if contents else {}
     values = {**present, **wanted}
     if not provider.is_running():

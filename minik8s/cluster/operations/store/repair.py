@@ -76,7 +76,7 @@ def local_spec(home: Home) -> Spec:
     return spec
 
 
-def examine(home: Home, spec: Spec) -> Report:
+def examine(home: Home) -> Report:
     """Read every member: through its API if it answers, else from its files."""
     report = Report(list(store_members(home)))
     for member in report.members:
@@ -201,9 +201,9 @@ def _newest_snapshot(home: Home) -> str:
     return next((name for name in reversed(snapshots.oldest_first(home)) if name not in superseded), "")
 
 
-def newest_of_quorum(home: Home, spec: Spec) -> Contents:
+def newest_of_quorum(home: Home) -> Contents:
     """Return the contents of a member that has every acknowledged write. Raises ClusterError without a quorum."""
-    report = examine(home, spec)
+    report = examine(home)
     contents = report.newest()
     if contents is None or not report.has_quorum:
         raise ClusterError("\n".join(problems(home, report)))
@@ -232,7 +232,7 @@ def prepare(home: Home, spec: Spec, progress: Progress) -> None:
     elif not with_data:
         _require_directories(home, spec)
     elif len(with_data) <= len(missing):
-        raise ClusterError("\n".join(problems(home, examine(home, spec))))
+        raise ClusterError("\n".join(problems(home, examine(home))))
     elif missing:
         progress.note(f"the data of {' and '.join(missing)} is missing: the other members will send a copy")
 
@@ -277,18 +277,18 @@ def repair(home: Home, progress: Progress, source: str = "") -> bool:
         return _repair_through(home, live, progress)
     if "://" in source:
         raise ClusterError(f"--from {source}: no member of this cluster answers there, or it has no quorum")
-    if urls and not answering_member(home, spec):
+    if urls and not answering_member(home):
         raise ClusterError(f"no member on another machine has a quorum: {storepeers.reset_advice(home)}")
     with _locked(home, progress) as spec:
         if source and source not in store_members(home):
             raise ClusterError(f"--from {source}: the members are {', '.join(store_members(home))}")
-        report = examine(home, spec)
+        report = examine(home)
         if not source and not report.damaged:
             if report.corrupt:
                 raise ClusterError("\n".join(problems(home, report)))
             return False
         with rebuilding.stopped(home) as was_running:
-            _replace_members(home, spec, examine(home, spec) if was_running else report, source, progress)
+            _replace_members(home, spec, examine(home) if was_running else report, source, progress)
     return True
 
 
@@ -299,7 +299,7 @@ def _repair_through(home: Home, live: storepeers.View, progress: Progress) -> bo
             raise ClusterError(f"{home.path} is a copy of {original}, whose member this would remove")
         record = storepeers.load(home)
         reason = asyncio.run(storepeers.exclusion(home, record, [live])) if record.others else ""
-        unusable = dict.fromkeys(store_members(home), reason) if reason else examine(home, spec).damaged
+        unusable = dict.fromkeys(store_members(home), reason) if reason else examine(home).damaged
         if len(unusable) > 1 and not provider_of(home).is_running():
             raise ClusterError(
                 "a stopped machine can bring back only one member: save what you need from its volumes, "
@@ -356,7 +356,7 @@ def reset(home: Home, progress: Progress) -> None:
                 f"remove NAME. To bring this one back: mk8s store repair --name {home.name}"
             )
         with rebuilding.stopped(home):
-            report = examine(home, spec)
+            report = examine(home)
             newest = report.newest()
             source = next((name for name, contents in report.readable.items() if contents is newest), "")
             _replace_members(home, spec, report, source, progress)
@@ -392,25 +392,25 @@ def delete(home: Home, keys: list[str], progress: Progress) -> None:
     Raises ClusterError for any other key.
     """
     with _locked(home, progress) as spec:
-        report = examine(home, spec)
+        report = examine(home)
         for key in keys:
             is_encrypted = any(each.values.get(key, b"").startswith(_ENCRYPTED) for each in report.readable.values())
             if key not in report.corrupt and not is_encrypted:
                 raise ClusterError(f"{key} is not a corrupt object; mk8s store check --name {home.name} lists those")
         has_remote_members = rebuilding.elsewhere(home, spec)  # a rebuild would cut them off
-        if has_remote_members and (member := answering_member(home, spec)):
+        if has_remote_members and (member := answering_member(home)):
             asyncio.run(livestore.write(home, member, dict.fromkeys(keys)))
             return
         with rebuilding.stopped(home):
-            contents = newest_of_quorum(home, spec)
+            contents = newest_of_quorum(home)
             rebuilding.require_all_local(home, spec, contents)
             rebuilding.rebuild_from(home, spec, contents, dict.fromkeys(keys), progress, rewinds=True)
 
 
 def take_snapshot(home: Home) -> snapshots.Snapshot:
     """Read all objects of a running cluster. Raises ClusterError if one is corrupt, since it could not be restored."""
-    spec = local_spec(home)
-    member = answering_member(home, spec)
+    local_spec(home)  # raises if the store is elsewhere
+    member = answering_member(home)
     values = asyncio.run(_read_live(home, member, serializable=False)) if member else None
     if values is None:
         raise ClusterError(
@@ -421,7 +421,7 @@ def take_snapshot(home: Home) -> snapshots.Snapshot:
     return values
 
 
-def answering_member(home: Home, spec: Spec) -> str:
+def answering_member(home: Home) -> str:
     """Return a member that is running and part of a quorum; empty if there is none."""
     running = (member for member in store_members(home) if _is_alive(home, member))
     return next((member for member in running if asyncio.run(rebuilding.answers(home, member))), "")

@@ -21,7 +21,7 @@ def access(home: Home, spec: Spec) -> tuple[Reader, Writer]:
     """Choose how to read the store, and how to change it once the cluster has stopped and left its other machines."""
     if isinstance(spec.store, ExternalStore):
         return partial(_read_external, home, spec), partial(_write_external, home, spec)
-    return partial(_read_local, home, spec), partial(_write_local, home, spec)
+    return partial(_read_local, home), partial(_write_local, home, spec)
 
 
 def stored_values(home: Home, spec: Spec) -> Mapping[str, bytes]:
@@ -30,10 +30,10 @@ def stored_values(home: Home, spec: Spec) -> Mapping[str, bytes]:
     return read()
 
 
-def _read_local(home: Home, spec: Spec) -> Mapping[str, bytes]:
-    if repair.answering_member(home, spec):
+def _read_local(home: Home) -> Mapping[str, bytes]:
+    if repair.answering_member(home):
         return repair.take_snapshot(home)
-    contents = repair.examine(home, spec).newest()
+    contents = repair.examine(home).newest()
     return contents.values if contents else {}
 
 
@@ -47,7 +47,7 @@ def _read_external(home: Home, spec: Spec) -> Mapping[str, bytes]:
 
 def _write_local(home: Home, spec: Spec, changes: Mapping[str, bytes | None]) -> Path | None:
     """Rebuild the store with ``changes``, and return where its previous data is kept."""
-    source = repair.newest_of_quorum(home, spec).source
+    source = repair.newest_of_quorum(home).source
     storepeers.save(home, storepeers.Record())
     return datadirs.rebuild(home, spec, source, changes, rewinds=True)
 

@@ -47,7 +47,7 @@ def test_a_process_that_outlives_sigkill_is_named_and_the_data_stays(home: Home,
         patch.setattr(pidfile, "KILL_TIMEOUT", 0.01)
         patch.setattr("minik8s.cluster.providers.teardown._TERM_TIMEOUT", 0.01)
         patch.setattr(control, "ask", lambda *_, **__: iter([{}]))
-        patch.setattr(repair, "examine", lambda home, spec: repair.Report(spec.members))
+        patch.setattr(repair, "examine", lambda home: repair.Report(["etcd-0"]))
         with pytest.raises(ClusterError, match=r"\(pid \d+\) still runs .* after SIGKILL.*Repeat this command"):
             command(home)
     assert home.processes_recorded() == ["etcd-0", "supervisor"]

@@ -32,7 +32,7 @@ def log(home: Home) -> Path:
 
 
 def problems(home: Home) -> str:
-    return "\n".join(repair.problems(home, repair.examine(home, Spec.load(home))))
+    return "\n".join(repair.problems(home, repair.examine(home)))
 
 
 @pytest.mark.parametrize(
@@ -142,7 +142,7 @@ def test_a_damaged_snapshot_is_refused_and_can_be_removed(tmp_path: Path, conten
 )
 def test_a_store_that_stops_halfway_is_an_error_that_says_what_to_do(tmp_path: Path, monkeypatch, command) -> None:
     home = stopped_cluster(tmp_path)
-    monkeypatch.setattr(repair, "answering_member", lambda home, spec: "etcd-0")
+    monkeypatch.setattr(repair, "answering_member", lambda home: "etcd-0")
     monkeypatch.setattr(snapshots, "store", lambda home, member: Client(Config("http://127.0.0.1:1")))
     with pytest.raises(ClusterError, match=r"the store failed .*connection refused.*run the command again"):
         command(home)
