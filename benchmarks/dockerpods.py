@@ -35,8 +35,8 @@ import docker
 from benchmarks import tables
 from benchmarks.startup import ROOT
 from benchmarks.startup_pairs import busy_seconds
-from minik8s.cluster.state import pidfile
 from minik8s.testrunner import pinned
+from minik8s.util.host import system
 from tests.e2e.private_engine import private_engine
 
 _ALONE = "the engine alone"
@@ -68,7 +68,7 @@ def _counters() -> Cost:
                 engine += ticks
             elif Path(os.readlink(folder / "fd/2")).name.startswith("kubelet"):  # its log
                 kubelet += ticks
-    return Cost(time.monotonic(), busy_seconds(), kubelet / pidfile.TICKS, engine / pidfile.TICKS)
+    return Cost(time.monotonic(), busy_seconds(), kubelet / system.TICKS, engine / system.TICKS)
 
 
 def _import_image(api: Any) -> None:

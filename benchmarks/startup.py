@@ -32,6 +32,7 @@ from minik8s.cluster.state import pidfile  # noqa: E402
 from minik8s.cluster.state.home import Home  # noqa: E402
 from minik8s.cluster.state.spec import Spec  # noqa: E402
 from minik8s.kubeclient import ApiError, Client, Config, TransportError  # noqa: E402
+from minik8s.util.host import system  # noqa: E402
 
 IDLE_SECONDS = 20
 STAGES = ("API ready", "node Ready", "first pod Running", "first answer through the Service", "command returned")
@@ -89,7 +90,7 @@ def processes(home: Home) -> dict[str, int]:
 
 def cpu_seconds(pid: int) -> float:
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / pidfile.TICKS
+    return (int(fields[11]) + int(fields[12])) / system.TICKS
 
 
 def run_once(number: int) -> dict[str, Any]:

@@ -20,7 +20,6 @@ from pathlib import Path
 from benchmarks import tables
 from benchmarks.startup import ROOT, processes
 from minik8s.cluster.processes.health import memory
-from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 
 _NAME = "pairs"
@@ -34,7 +33,7 @@ _COLUMNS = {_UP: "`mk8s up`", _KIND: "`mk8s kind create cluster`"}
 
 def busy_seconds() -> float:
     user, nice, system, _, _, hard, soft = map(int, Path("/proc/stat").read_text().split()[1:8])
-    return (user + nice + system + hard + soft) / pidfile.TICKS
+    return (user + nice + system + hard + soft) / system.TICKS
 
 
 def _pids() -> set[int]:

@@ -20,7 +20,7 @@ from minik8s.cli.resource import pods
 from minik8s.cli.resource.builder import parse_names
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, concurrent
-from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import CLONE_VARIABLE
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.transport.wire import TransportError
@@ -64,7 +64,7 @@ async def forward(session: Session, options: PortForwardOptions) -> int:
     if phase != "Running":
         raise CliError(f"unable to forward port because pod is not running. Current status={phase}")
 
-    if selection.CLONE_VARIABLE in os.environ:
+    if CLONE_VARIABLE in os.environ:
         print(_IN_ADMIN, file=sys.stderr, flush=True)
     lost = asyncio.Event()
     servers = []

@@ -10,7 +10,7 @@ from minik8s.cli.localcluster.lookup import home_of
 from minik8s.cli.util.errors import CliError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
-from minik8s.cluster.planning import federation, machine
+from minik8s.cluster.planning import federation
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.processes import control
 from minik8s.cluster.state import disk
@@ -157,7 +157,7 @@ async def _await_served(hub: Client, plural: str, deadline: float) -> None:
 def local_home(config: Config) -> Home | None:
     """Return the running local cluster that a client configuration is for, recognized by its CA, or None."""
     home = home_of(config)
-    running = home is not None and control.supervisor_alive(home) and machine.is_control_plane(Spec.load(home))
+    running = home is not None and control.supervisor_alive(home) and Spec.load(home).role.runs_control_plane
     return home if running else None
 
 

@@ -23,6 +23,7 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE
 from minik8s.cluster.state.home import Home, clusters
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Rootless, SharedNetwork, best_network
@@ -51,7 +52,7 @@ def main(options: DoctorOptions) -> int:
         return 0
 
     try:
-        if selection.CLONE_VARIABLE in os.environ:
+        if CLONE_VARIABLE in os.environ:
             if options.fix:
                 raise ClusterError("--fix cannot set the machine up from a container: run ./mk8s doctor in the clone")
             return _check_from_admin()
@@ -130,7 +131,7 @@ def _fix(host: Host) -> int:
 
 def _check_from_admin() -> int:
     """Check the engine and the cluster of Compose's ``admin`` container, which is all that host checks would see."""
-    report = status(selection.COMPOSE)  # raises ClusterError if the engine does not answer
+    report = status(COMPOSE)  # raises ClusterError if the engine does not answer
     problems = [f"{row.name}: {row.health}" for row in report.processes if row.health != "ok"]
     problems += [f"{node.name} is not Ready" for node in report.nodes if not node.ready]
     print("ok       Docker engine")
@@ -139,7 +140,7 @@ def _check_from_admin() -> int:
         print(textwrap.indent(problem, " " * 9))
     for warning in report.warnings:
         print(f"note     {warning}")
-    works = report.healthy and clusterprobe.prove(provider_of(Home(selection.COMPOSE)))
+    works = report.healthy and clusterprobe.prove(provider_of(Home(COMPOSE)))
     print("\nthe machine was not checked, because this is a container of the cluster")
     return int(not works)
 
@@ -148,7 +149,7 @@ def _check_clusters() -> bool:
     """Check that this user's clusters can write, and probe those that run. Return whether any is broken."""
     homes = {home.name: home for home in clusters()}
     if selection.clone_kubeconfig():
-        homes.setdefault(selection.COMPOSE, Home(selection.COMPOSE))
+        homes.setdefault(COMPOSE, Home(COMPOSE))
     has_broken_cluster = False
     for name, home in homes.items():
         try:

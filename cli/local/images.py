@@ -16,7 +16,6 @@ from minik8s.cli.localcluster.lookup import ClusterNameFlags
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.images import catalog
-from minik8s.cluster.planning import machine
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
@@ -170,7 +169,7 @@ def _check_restart(home: Home, options: ImageBuildOptions | ImageLoadOptions) ->
     if options.restart:
         provider = provider_of(home)
         provider.require_running()
-        if not machine.is_control_plane(provider.spec):
+        if not provider.spec.role.runs_control_plane:
             raise CliError("--restart needs the image on all machines: run this on a control plane")
 
 
@@ -179,7 +178,7 @@ async def _settle(home: Home, options: ImageBuildOptions | ImageLoadOptions, loa
     if options.restart and (code or not loaded):
         raise CliError("nothing was restarted, since not every node is known to have the image")
     provider = provider_of(home)
-    if not loaded or not provider.is_running() or not machine.is_control_plane(provider.spec):
+    if not loaded or not provider.is_running() or not provider.spec.role.runs_control_plane:
         return code
     current: dict[str, list[str]] = {}
     for image in loaded:  # a name has an entry for each of the machine's image stores

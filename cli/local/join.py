@@ -131,7 +131,7 @@ def _control_plane(home: Home) -> Spec:
     if not joined_node.has_joined(home):
         return membership.running(home)
     spec = Spec.load(home)
-    if not machine.is_control_plane(spec):
+    if not spec.role.runs_control_plane:
         raise ClusterError("this machine is a worker: run this command on a control plane")
     if not control.supervisor_alive(home):
         raise ClusterError(f"cluster {home.name} does not run: mk8s up --name {home.name}")

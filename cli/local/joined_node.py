@@ -17,7 +17,6 @@ from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.machines import joinedhost
-from minik8s.cluster.planning import machine
 from minik8s.cluster.processes import boot as systemd
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import store_members
@@ -85,7 +84,7 @@ def leave(home: Home, *, purge: bool = False, grace_period: float | None = None)
 
     try:
         with joinedhost.api_reachable(spec, home) if is_joined else contextlib.nullcontext():
-            if not machine.is_control_plane(spec):
+            if not spec.role.runs_control_plane:
                 asyncio.run(joining.check_reachable(home))
                 _drain(home, spec, grace_period)
                 asyncio.run(joining.request_node_deletion(home))

@@ -29,6 +29,7 @@ from minik8s.cluster.processes import control, environment
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.ownership import stranger_at
 from minik8s.cluster.state import disk, selection
+from minik8s.cluster.state.clone import COMPOSE, clone
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
@@ -295,7 +296,7 @@ def down(options: DownOptions) -> int:
         existed = home.is_marked()
         if not existed and not named and selection.clone_kubeconfig():
             raise ClusterError("this clone's cluster runs under Compose: use docker compose down, or --name compose")
-        is_clone = not existed and named == selection.COMPOSE and selection.clone()
+        is_clone = not existed and named == COMPOSE and clone()
         if not (existed and options.purge):
             _refuse_if_elsewhere(home, named, "down")  # never advise a purge of a cluster that is only a guess
         if options.leave and not joined_node.has_joined(home):
@@ -369,7 +370,7 @@ def status(options: StatusOptions) -> int:
 
     try:
         name = selection.cluster(options.name)
-        if name != selection.COMPOSE and not Home(name).exists():
+        if name != COMPOSE and not Home(name).exists():
             _refuse_if_elsewhere(Home(name), options.name, "status")
         cluster_status = collect(name)
     except Exception as error:

@@ -18,6 +18,7 @@ from minik8s.cluster.operations.nodes import membership, nodecopy
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import CLONE_VARIABLE
 from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.util.errors import error_text
@@ -67,7 +68,7 @@ class NodeAddOptions(NameOptions, ListPhasesFlags):
 )
 @_on_cluster
 def add(home: Home, options: NodeAddOptions) -> int:
-    can_start_it = selection.CLONE_VARIABLE not in os.environ
+    can_start_it = CLONE_VARIABLE not in os.environ
     for node in resizing.add(home, Progress(), dry_run=options.dry_run):
         print(f"node/{node} {'added' if can_start_it else 'declared'}")
     return 0

@@ -21,6 +21,7 @@ from minik8s.cluster.operations.store import storespace
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE
 from minik8s.cluster.state.home import Home
 
 _BYTES_PER_MEGABYTE = 1e6
@@ -89,7 +90,7 @@ def restore_backup(options: BackupRestoreOptions) -> None:
     file = Path(options.file)
     if not file.is_file():
         raise ClusterError(f"{file}: there is no such file")
-    in_admin = selection.COMPOSE if selection.CLONE_VARIABLE in os.environ else ""
+    in_admin = COMPOSE if CLONE_VARIABLE in os.environ else ""
     home = Home(options.name or in_admin or backup.saved_name(file))
     backup.restore(file, home, Progress(), replace=options.replace, dry_run=options.dry_run)
     if selection.TOOLBOX_VARIABLE not in os.environ and not options.dry_run:

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from minik8s.cluster.state import home as homes
-from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import CLONE_VARIABLE
 from minik8s.cluster.state.home import Home
 
 _SHELLS = {"sh", "bash", "dash", "zsh", "fish", "su"}
@@ -55,7 +55,7 @@ def _default_home(uid: int) -> Path | None:
 
 def kubeconfig_steps(name: str, kubeconfig: Path | str) -> list[str]:
     """Return the shell commands after which the user's kubectl reaches the cluster."""
-    if selection.CLONE_VARIABLE in os.environ:  # a path in Compose's admin container is of no use outside
+    if CLONE_VARIABLE in os.environ:  # a path in Compose's admin container is of no use outside
         return ["export KUBECONFIG=$PWD/kubeconfig  # outside this container, in the clone"]
     source = shlex.quote(str(kubeconfig))
     uid = invoking_user()

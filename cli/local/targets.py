@@ -12,6 +12,7 @@ from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations import faults
 from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import COMPOSE
 from minik8s.cluster.state.home import Home
 
 
@@ -26,7 +27,7 @@ def running_cluster(options: ClusterNameFlags) -> Iterator[Home]:
     named = lookup.cluster_name(options)
     try:
         home = Home(selection.cluster(named))
-        if home.name != selection.COMPOSE and not (home.exists() and faults.is_running(home)):
+        if home.name != COMPOSE and not (home.exists() and faults.is_running(home)):
             verb = " ".join([options.command, *options.words, *(["--heal"] if "heal" in options.given else [])])
             if advice := sudo.running_elsewhere(named, verb):
                 raise ClusterError(advice)

@@ -10,6 +10,7 @@ from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import UsageError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import COMPOSE
 from minik8s.cluster.state.home import Home, clusters
 from minik8s.kubeclient.config.kubeconfig import Config, ConfigError
 from minik8s.util.host import roots
@@ -51,6 +52,6 @@ def home_of(config: Config) -> Home | None:
                 return home
     if kubeconfig := selection.clone_kubeconfig():
         with contextlib.suppress(ConfigError):
-            if Config.load(kubeconfig).ca == config.ca and not Home(selection.COMPOSE).exists():
-                return Home(selection.COMPOSE)
+            if Config.load(kubeconfig).ca == config.ca and not Home(COMPOSE).exists():
+                return Home(COMPOSE)
     return None

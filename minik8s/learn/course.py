@@ -29,6 +29,7 @@ from minik8s.cluster.operations.lifecycle.down import take_down
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.state import failure, selection
+from minik8s.cluster.state.clone import CLONE_VARIABLE
 from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES, naming
 from minik8s.cluster.state.home import Home, clusters, flock
 from minik8s.cluster.state.spec import Spec
@@ -331,7 +332,7 @@ class Course:
         return True
 
     def _create_cluster(self) -> None:
-        if selection.CLONE_VARIABLE in os.environ:
+        if CLONE_VARIABLE in os.environ:
             raise CourseError(
                 "the course needs a cluster of its own, and this container is a part of yours. Give it a container:\n"
                 "  mkdir -p ~/mk8s-course\n"

@@ -7,7 +7,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
-from minik8s.cluster.state import pidfile
 from minik8s.operatorcheck.sandbox import Sandbox
 from minik8s.util.host import system
 
@@ -64,7 +63,7 @@ class OperatorProcess:
         return f"exited with code {code}" if code >= 0 else f"was killed by signal {-code}"
 
     def has_exited(self) -> bool:
-        return bool(self._pid) and not pidfile.start_time(self._pid)
+        return bool(self._pid) and not system.start_time(self._pid)
 
     def pids(self) -> list[int]:
         return _with_descendants(self._pid) if self._pid else []

@@ -18,6 +18,7 @@ from minik8s.cluster.operations.lifecycle.upgrade import kill_supervisor
 from minik8s.cluster.processes import control
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
+from minik8s.util.host import system
 from tests.cluster.specs import stored_spec
 from tests.ports import free_port
 from tests.waiting import eventually, stretched
@@ -175,7 +176,7 @@ def test_stop_ends_everything_and_leaves_no_pid_file(toys: Toys) -> None:
     assert lines[-1] == {"done": True}
     assert toys.child is not None
     assert toys.child.wait(stretched(10)) == 0
-    assert not any(pidfile.start_time(pid) for pid in pids)
+    assert not any(system.start_time(pid) for pid in pids)
     assert toys.home.processes_recorded() == []
 
 

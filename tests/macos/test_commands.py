@@ -12,6 +12,7 @@ import pytest
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.kubelet.cri.shim import syscalls
+from minik8s.util.host import system
 from minik8s.util.host.system import NO_CONTAINERS
 from tests.conftest import REPOSITORY
 from tests.macos import command, environment
@@ -123,7 +124,7 @@ def test_a_cluster_of_hollow_nodes_survives_crashes_and_serves_the_dashboard(mac
             dashboard.terminate()
     pids = [running(name) for name in Home("default", mac.home).processes_recorded()]
     mac.mk8s("down")
-    eventually(lambda: not any(map(pidfile.start_time, pids)), "every process has exited")
+    eventually(lambda: not any(map(system.start_time, pids)), "every process has exited")
 
 
 @pytest.mark.long

@@ -18,6 +18,7 @@ from minik8s.cluster.host import remedies
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.util import wait
+from minik8s.util.host import system
 from minik8s.util.linux.privileges import outer_user
 
 #: Exists where systemd is the init system (sd_booted(3)).
@@ -179,7 +180,7 @@ class Move:
         for _ in wait.attempts(_TIMEOUT, 0.005):
             if self._has_arrived():
                 return True
-            if not pidfile.start_time(self._pid) or self._job_failed(deadline):
+            if not system.start_time(self._pid) or self._job_failed(deadline):
                 break
         self._error = f"systemd did not start {self._scope}"
         return False
@@ -218,7 +219,7 @@ def _hold_session(home: Home) -> None:
         ["sh", "-c", script], stdout=subprocess.PIPE, cwd="/", start_new_session=True, check=True, timeout=_TIMEOUT
     )
     pid = int(started.stdout)
-    record = pidfile.Record(pid, pidfile.start_time(pid))
+    record = pidfile.Record(pid, system.start_time(pid))
     try:
         pidfile.save(home.run / "session", record)
     except OSError:

@@ -32,14 +32,14 @@ class Report(NamedTuple):
 
 
 def own(spec: Spec, network_config: dict[str, str], node: dict[str, Any] | None) -> str:
-    if machine.is_control_plane(spec):
+    if spec.role.runs_control_plane:
         return network_config.get(_KEY + machine.name(spec), "")
     return annotation(node, _ANNOTATION) if node else ""
 
 
 async def report(client: Client, spec: Spec, digest: str) -> None:
     name = machine.name(spec)
-    if machine.is_control_plane(spec):
+    if spec.role.runs_control_plane:
         await client.resource("v1", "configmaps").patch(tokens.NETWORK, {"data": {_KEY + name: digest}}, "kube-system")
     else:
         await client.resource("v1", "nodes").patch(name, {"metadata": {"annotations": {_ANNOTATION: digest}}})

@@ -72,7 +72,7 @@ async def _serve(home: Home, spec: Spec, health: HealthServer) -> None:
     async with Client(Config.load(str(home.own_kubeconfig))) as client:
         await client.wait_ready()
         tasks = [_follow_nodes(home, spec, client, health)]
-        if not machine.is_control_plane(spec):
+        if not spec.role.runs_control_plane:
             from minik8s.cluster.machines import joinedcerts  # a control plane's supervisor renews in another process
 
             tasks.append(joinedcerts.keep_renewed(home))
@@ -86,7 +86,7 @@ async def _follow_nodes(home: Home, spec: Spec, client: Client, health: HealthSe
         nodes = informers.informer("v1", "nodes")
         health.add_check("informer-sync", informers.unsynced, ready_only=True)
         tasks = [HostNetwork(home, client, nodes).run(), following.run(home, client, nodes)]
-        if machine.is_control_plane(spec):
+        if spec.role.runs_control_plane:
             tasks.append(JoinController(home, client, informers, nodes).run())
         await first_failure(informers.run(), *tasks)
 

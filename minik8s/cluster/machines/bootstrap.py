@@ -27,7 +27,6 @@ from minik8s.cluster.machines import (
 )
 from minik8s.cluster.machines.tokens import read_network_config, read_workers_settings
 from minik8s.cluster.planning import joined
-from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import SERVICE_CIDR, SLOTS, Spec, others
 from minik8s.cluster.state.variants import JoinedControlPlane, MachineNetwork, Worker
@@ -58,7 +57,7 @@ async def bootstrap_node(home: Home, place: JoinTarget, token: str, certificate_
 
     With a ``certificate_key`` the host joins as a control plane.
     """
-    spec = Spec.create(home.name, MachineNetwork(), ClusterConfig())
+    spec = Spec(home.name, network=MachineNetwork())
     network.choose_filter_program(spec)
     spec.config.node_names = [place.node]
     spec.config.joined = Worker(place.server, place.first, _source_address(place.first))

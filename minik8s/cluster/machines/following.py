@@ -52,7 +52,7 @@ async def run(home: Home, client: Client, nodes: Informer) -> None:
     async def announce(spec: Spec) -> None:
         """Write only at the start and after a change, so that a control plane that was removed stays forgotten."""
         nonlocal announced
-        if not machine.is_control_plane(spec):
+        if not spec.role.runs_control_plane:
             return
         if announced != (announcement := (controlplanes.own(spec), spec.config.wireguard)):
             await tokens.ensure_bootstrap_objects(client, home, spec)
@@ -64,7 +64,7 @@ async def run(home: Home, client: Client, nodes: Informer) -> None:
         _repeat(partial(_follow_wireguard, home, client, nodes), home, "cannot switch to WireGuard"),
         _repeat(announce, home, "cannot announce this control plane"),
     ]
-    if machine.is_control_plane(Spec.load(home)):
+    if Spec.load(home).role.runs_control_plane:
         loops.append(_follow_federation(home, client))
         loops.append(_repeat(sharedimages.Distributor(home, client, nodes).sync, home, "cannot pass images on"))
     await first_failure(*loops)
@@ -161,7 +161,7 @@ class _SettingsFollower:
         node = self._nodes.get(machine.name(spec))
         with contextlib.suppress(ApiError, TransportError):  # perhaps for lack of the new settings
             config = await tokens.read_network_config(self._client)
-        if machine.is_control_plane(spec):
+        if spec.role.runs_control_plane:
             shared = await self._read_store(spec, config)
         else:
             shared = await tokens.read_workers_settings(self._client, config)
@@ -170,7 +170,7 @@ class _SettingsFollower:
             await self._adopt_in_turn(spec, shared)
         if not shared or not config:
             return
-        if machine.is_control_plane(spec):
+        if spec.role.runs_control_plane:
             await self._share(config)
         is_reported = adoption.own(spec, config, node) == digest
         if not is_reported and await self._is_healthy(spec, REST):
@@ -194,7 +194,7 @@ class _SettingsFollower:
             await tokens.announce_settings(self._client, self._shared)
 
     async def _adopt_in_turn(self, spec: Spec, shared: sharedsettings.Shared) -> None:
-        is_worker = not machine.is_control_plane(spec)
+        is_worker = not spec.role.runs_control_plane
         async with (
             contextlib.nullcontext(True) if is_worker else sharedsettings.restart_lock(spec, self._home) as has_turn
         ):

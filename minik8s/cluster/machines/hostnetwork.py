@@ -70,7 +70,7 @@ class HostNetwork:
 
     async def run(self) -> None:
         spec = Spec.load(self._home)
-        election = [self._run_for_gateway(spec)] if machine.is_control_plane(spec) else []
+        election = [self._run_for_gateway(spec)] if spec.role.runs_control_plane else []
         await first_failure(self._planes.run(), self._watch_services(), self._sync_forever(), *election)
 
     async def _watch_services(self) -> None:

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import certificates, credentials, keyfiles, kubeconfig
 from minik8s.cluster.machines import csr, tokens
-from minik8s.cluster.planning.joined import is_control_plane, local_view, plan
+from minik8s.cluster.planning.joined import local_view, plan
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import clocksteps
@@ -42,7 +42,7 @@ def ensure_certificates(spec: Spec, home: Home) -> list[str]:
 
 async def renew(spec: Spec, home: Home, now: datetime.datetime) -> list[str]:
     """Replace the certificates that expire soon, are damaged, or lack an address of ``spec``. Return their names."""
-    if is_control_plane(spec):
+    if spec.role.runs_control_plane:
         return credentials.write(spec, home, plan(spec, home))
     expiring = [
         request
@@ -83,7 +83,7 @@ def repair_credentials(spec: Spec, home: Home) -> None:
 
     A joined host must never make a CA of its own. The host agent requests a worker's damaged certificates again.
     """
-    has_keys = is_control_plane(spec)
+    has_keys = spec.role.runs_control_plane
     authorities = keyfiles.AUTHORITIES if has_keys else ("ca",)
     keys = [home.pki / f"{name}.key" for name in (*authorities, "sa")] if has_keys else []
     trusted = [home.pki / f"{name}.crt" for name in authorities]
@@ -123,7 +123,7 @@ def write_kubeconfigs(spec: Spec, home: Home) -> None:
     for identity in identities:
         access = kubeconfig.Access(spec.name, identity.server, identity.user, identity.certificate)
         kubeconfig.save(home.kubeconfigs / identity.file, kubeconfig.render(access, pki))
-    if is_control_plane(spec):
+    if spec.role.runs_control_plane:
         admin = kubeconfig.Access(spec.name, local_view(spec).client_url, "admin", "admin")
     else:
         kubelet = identities[0]

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials, remote_access
-from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.joined import plan
 from minik8s.cluster.processes import control
@@ -21,7 +20,7 @@ from minik8s.util.host import programs
 
 def write_credentials(spec: Spec, home: Home) -> None:
     """On any control plane, issue the certificates that ``spec`` needs, and write its kubeconfigs."""
-    if machine.is_control_plane(spec):
+    if spec.role.runs_control_plane:
         credentials.write(spec, home, full_plan(spec, home))
         remote_access.kubeconfig(home, spec)
 

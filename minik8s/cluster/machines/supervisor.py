@@ -35,7 +35,7 @@ def main(argv: list[str] | None = None) -> int:
     spec = Spec.load(home)
     os.environ[zygote.NODE_VARIABLE] = spec.node_names[0]
     supervisor = Supervisor(home, planned, ["-P", "-m", MODULE, "--resume", folder])
-    if joined.is_control_plane(spec):
+    if spec.role.runs_control_plane:
         supervisor.chores[credentials.renewal_task(home, log_line)] = time.monotonic()
         supervisor.chores[snapshotschedule.Task(home)] = time.monotonic()
     return supervisor.run(bool(resume))

@@ -96,7 +96,7 @@ async def _member_states(home: Home, spec: Spec) -> dict[str, str]:
 
 async def awaited(home: Home, spec: Spec) -> str:
     """Name the machines without which this one cannot become usable; empty if enough of them answer."""
-    if not machine.is_control_plane(spec):
+    if not spec.role.runs_control_plane:
         return await _awaited_servers(home, spec)
     others = storepeers.load(home).others
     own = len(machine.members(spec))
@@ -138,7 +138,7 @@ async def _awaited_servers(home: Home, spec: Spec) -> str:
 
 async def clock_problems(spec: Spec, client: Client) -> list[str]:
     """Name the machines whose clocks differ. A worker may not list Leases, and compares its own with the API's."""
-    if machine.is_control_plane(spec):
+    if spec.role.runs_control_plane:
         nodes = await client.resource("v1", "nodes").list(label_selector=f"!{hollow.LABEL}")
         leases = await client.resource("coordination.k8s.io/v1", "leases").list(clockskew.LEASES)
         skews = clockskew.of_nodes(nodes["items"], leases["items"])

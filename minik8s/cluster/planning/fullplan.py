@@ -3,10 +3,6 @@
 from dataclasses import replace
 
 from minik8s.cluster.planning import addons, apibalancer, federation, joined
-from minik8s.cluster.planning.addons import GATEWAY as GATEWAY
-from minik8s.cluster.planning.addons import NETNS as NETNS
-from minik8s.cluster.planning.addons import pool as pool
-from minik8s.cluster.planning.addons import pool6 as pool6
 from minik8s.cluster.planning.configured import configured_plan
 from minik8s.cluster.planning.parts import API, REST, Identity, Plan, Process
 from minik8s.cluster.planning.plan import flags_of

@@ -7,9 +7,7 @@ It runs a kubelet and a proxy in the host's own network namespace, and optionall
 from dataclasses import replace
 
 from minik8s.cluster.planning import addons, apibalancer, federation, overrides
-from minik8s.cluster.planning.overrides import JOINABLE as JOINABLE
-from minik8s.cluster.planning.overrides import agent_process as agent_process
-from minik8s.cluster.planning.overrides import expose_members as expose_members
+from minik8s.cluster.planning.overrides import agent_process, expose_members
 from minik8s.cluster.planning.parts import Plan, Process
 from minik8s.cluster.planning.plan import add_node, flags_of
 from minik8s.cluster.planning.plan import plan as cluster_plan
@@ -74,15 +72,11 @@ class JoinedControlPlaneSpec(JoinedNodeSpec):
         return host_plan
 
 
-def is_control_plane(spec: Spec) -> bool:
-    return spec.role.runs_control_plane
-
-
 def local_view(spec: Spec) -> JoinedNodeSpec:
     """Convert ``spec`` to a JoinedNodeSpec or JoinedControlPlaneSpec, whose addresses are those that this joined host
     uses.
     """
-    view = JoinedControlPlaneSpec if is_control_plane(spec) else JoinedNodeSpec
+    view = JoinedControlPlaneSpec if spec.role.runs_control_plane else JoinedNodeSpec
     return view.from_dict(spec.with_network(HostBridge()).as_dict())
 
 

@@ -8,7 +8,6 @@ from pathlib import Path
 
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster.planning import joined
-from minik8s.cluster.planning.joined import is_control_plane as is_control_plane
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined
@@ -33,7 +32,7 @@ CLUSTER_SETTINGS = (
 
 def nodes_kubeconfig(spec: Spec, home: Home) -> Path:
     """Return a kubeconfig that may read all Nodes. A worker's own is its kubelet's, which may not."""
-    return home.own_kubeconfig if is_control_plane(spec) else home.kubeconfigs / f"proxy-{name(spec)}"
+    return home.own_kubeconfig if spec.role.runs_control_plane else home.kubeconfigs / f"proxy-{name(spec)}"
 
 
 def view(spec: Spec) -> Spec:

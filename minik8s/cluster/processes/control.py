@@ -15,9 +15,10 @@ import minik8s
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import scope
 from minik8s.cluster.state import failure, pidfile
-from minik8s.cluster.state.home import Home, short_path
+from minik8s.cluster.state.home import Home
 from minik8s.net import socketerror
 from minik8s.util import wait
+from minik8s.util.host import system
 
 #: Seconds to wait for a supervisor that is alive but silent. It can be generous: one that dies is noticed at once.
 TIMEOUT = 600.0
@@ -33,7 +34,7 @@ def ask(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> Ite
     """
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(timeout)
-        with short_path(home.run / "supervisor.sock") as short:
+        with system.socket_path(home.run / "supervisor.sock") as short:
             connection.connect(short)
         connection.sendall(orjson.dumps(request) + b"\n")
         with connection.makefile("rb") as lines:
@@ -150,7 +151,7 @@ def guard_alive(home: Home) -> bool:
 
 def _listens(home: Home) -> bool:
     try:
-        with socket.socket(socket.AF_UNIX) as connection, short_path(home.run / "supervisor.sock") as short:
+        with socket.socket(socket.AF_UNIX) as connection, system.socket_path(home.run / "supervisor.sock") as short:
             connection.connect(short)
     except OSError:
         return False

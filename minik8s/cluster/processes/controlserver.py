@@ -25,7 +25,7 @@ import orjson
 from minik8s.cluster.processes.managed import ManagedProcess
 from minik8s.cluster.processes.runner import Runner
 from minik8s.cluster.processes.terminal import Terminal
-from minik8s.cluster.state.home import short_path
+from minik8s.util.host import system
 
 #: Seconds between a client's connect and its request; a starved client needs many.
 _REQUEST_TIMEOUT = 20.0
@@ -51,7 +51,7 @@ def listen(path: Path, supervisor: Supervisor) -> None:
     """Open the socket, and have the supervisor's main loop serve its requests, one at a time."""
     server = socket.socket(socket.AF_UNIX)
     path.unlink(missing_ok=True)
-    with short_path(path) as short:
+    with system.socket_path(path) as short:
         server.bind(short)
     server.listen(64)
 

@@ -182,7 +182,7 @@ class Runner:
 
     def record(self, entry: ManagedProcess, pid: int) -> None:
         """Write the pid file from which a later supervisor adopts the process."""
-        record = pidfile.Record(pid, pidfile.start_time(pid), release=releases.CURRENT)
+        record = pidfile.Record(pid, system.start_time(pid), release=releases.CURRENT)
         record.restarts = entry.restarts
         record.last_exit = entry.last_exit
         record.command = entry.command

@@ -11,7 +11,8 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers.interface import Foreground
 from minik8s.cluster.state import pidfile
-from minik8s.cluster.state.home import Home, short_path
+from minik8s.cluster.state.home import Home
+from minik8s.util.host import system
 
 #: Seconds between SIGTERM and SIGKILL. A process at a breakpoint does not handle the first.
 _GRACE = 1.0
@@ -82,7 +83,7 @@ def supervised(home: Home, name: str, debug_port: int) -> Iterator[Foreground]:
     """Have the supervisor run one of its processes in the foreground. Raises ClusterError."""
     with socket.socket(socket.AF_UNIX) as connection:
         try:
-            with short_path(home.run / "supervisor.sock") as short:
+            with system.socket_path(home.run / "supervisor.sock") as short:
                 connection.connect(short)
             connection.sendall(orjson.dumps({"do": "foreground", "name": name, "debug_port": debug_port}) + b"\n")
             with connection.makefile("rb") as lines:

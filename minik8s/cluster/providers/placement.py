@@ -16,6 +16,7 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
 from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import CLONE_VARIABLE
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Compose
@@ -41,7 +42,7 @@ def choose(options: UpOptions, stored: Spec | None, progress: Progress) -> "Orch
         raise ClusterError(
             f"cluster {options.name} was made with --provider {_provider_of(stored)}: choose another --name"
         )
-    if not stored and selection.CLONE_VARIABLE in os.environ and not options.parent:
+    if not stored and CLONE_VARIABLE in os.environ and not options.parent:
         raise ClusterError("this container is part of a cluster already: apply manifests with mk8s apply -f FILE")
     if stored or options.provider or options.parent or not needs_compose(options):
         return requested(options, stored)
@@ -69,7 +70,7 @@ def needs_compose(options: UpOptions) -> bool:
 
 def require_free_name(home: Home) -> None:
     """Raise ClusterError if a new cluster would take the name by which commands find a clone's."""
-    if not (clone := home.clone) or selection.CLONE_VARIABLE in os.environ:
+    if not (clone := home.clone) or CLONE_VARIABLE in os.environ:
         return
     has_cluster = bool(selection.clone_kubeconfig())
     with contextlib.suppress(ClusterError):  # without an engine, the clone has no containers
@@ -86,7 +87,7 @@ def restore_elsewhere(
 ) -> "Restore | None":
     """Return the restore of a backup with this ``header``, if it belongs in volumes that this process does not have."""
     shape = header.get(_COMPOSE)
-    if not shape and not home.exists() and selection.CLONE_VARIABLE in os.environ:
+    if not shape and not home.exists() and CLONE_VARIABLE in os.environ:
         raise ClusterError(f"{file} is not of a Compose cluster: restore it with ./mk8s on Linux")
     if not shape or selection.TOOLBOX_VARIABLE in os.environ:
         return None
@@ -102,7 +103,7 @@ def mounted_volumes(home: Home) -> "Volumes | None":
 
 def refuse_build_in_admin(context: str, tag: str, flags: Sequence[str]) -> None:
     """Raise ClusterError in Compose's ``admin`` container, which has no builder, with the commands that do the same."""
-    clone = os.environ.get(selection.CLONE_VARIABLE)
+    clone = os.environ.get(CLONE_VARIABLE)
     if not clone:
         return
 

@@ -13,7 +13,8 @@ import orjson
 from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import WHOLE_GRACE_PERIOD
-from minik8s.cluster.state.home import Home, short_path
+from minik8s.cluster.state.home import Home
+from minik8s.util.host import system
 
 #: Seconds beyond the grace period after which a kubelet counts as hung.
 _SLACK = 15.0
@@ -36,7 +37,7 @@ def pods_stopped(home: Home, nodes: list[str], grace: float, progress: Progress)
             connection = stack.enter_context(socket.socket(socket.AF_UNIX))
             connection.setblocking(False)
             try:
-                with short_path(home.shutdown_socket(node)) as path:
+                with system.socket_path(home.shutdown_socket(node)) as path:
                     connection.connect(path)
                 connection.sendall(orjson.dumps({"grace": grace}) + b"\n")
                 connections[node] = connection

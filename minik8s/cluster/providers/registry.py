@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers.interface import Member, Provider, Startup
 from minik8s.cluster.providers.supervisor.provider import SupervisedProvider
-from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Compose, Kubeadm, SharedNetwork
@@ -29,7 +28,7 @@ def provider_of_remains(home: Home) -> Provider:
     """Like :func:`provider_of`, also for processes that have lost their ``cluster.json`` but have pid files."""
     if home.exists() or home.clone:
         return provider_of(home)
-    return SupervisedProvider(home, Spec.create(home.name, SharedNetwork(), ClusterConfig()))
+    return SupervisedProvider(home, Spec(home.name, network=SharedNetwork()))
 
 
 def spec_of(home: Home) -> Spec | None:

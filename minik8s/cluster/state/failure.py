@@ -38,11 +38,6 @@ def exclusively(home: Home, note: Callable[[str], None]) -> Iterator[None]:
         yield
 
 
-def disk_hint(home: Home) -> str:
-    """Return a line to append to an error message if the cluster's disk is full or nearly so, else an empty string."""
-    return disk.hint(home)
-
-
 def log_tail(home: Home, process: str, lines: int = 8) -> str:
     """Return the last lines of a process's log, indented and without the stack frames of tracebacks."""
     try:

@@ -324,8 +324,3 @@ def flock(path: Path, on_wait: Callable[[], None]) -> Iterator[int]:
 def write(path: Path, content: bytes, mode: int = 0o600) -> None:
     """Replace a file atomically without fsync; for files that ``up`` can regenerate."""
     statefile.write(path, content, mode=mode, durable=False)
-
-
-def short_path(path: Path) -> contextlib.AbstractContextManager[str]:
-    """Provide an alias of a Unix socket path that fits the kernel's limit, however deep its directory is."""
-    return system.socket_path(path)

@@ -15,8 +15,6 @@ from minik8s.cluster.state.home import Home, write
 from minik8s.util import wait
 from minik8s.util.host import system
 
-#: Clock ticks in a second.
-TICKS = system.TICKS
 #: Seconds that a process may outlive SIGKILL, as one in a disk wait does.
 KILL_TIMEOUT = 30.0
 _POLL_INTERVAL = 0.005
@@ -35,7 +33,7 @@ class Record:
 
     @property
     def alive(self) -> bool:
-        return start_time(self.pid) == self.born
+        return system.start_time(self.pid) == self.born
 
     def kill(self, number: int = signal.SIGKILL) -> bool:
         """Send a signal if the recorded process is still running; return whether it was sent."""
@@ -46,11 +44,6 @@ class Record:
         except ProcessLookupError:
             return False
         return True
-
-
-def start_time(pid: int) -> int:
-    """Return a process's start time in clock ticks; 0 if it is gone or a zombie."""
-    return system.start_time(pid)
 
 
 def running(home: Home, name: str) -> Record | None:

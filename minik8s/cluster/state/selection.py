@@ -8,9 +8,7 @@ import contextlib
 import os
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.state.clone import CLONE_VARIABLE as CLONE_VARIABLE
-from minik8s.cluster.state.clone import COMPOSE as COMPOSE
-from minik8s.cluster.state.clone import clone as clone
+from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE, clone
 from minik8s.util.host import roots
 
 DEFAULT = "default"

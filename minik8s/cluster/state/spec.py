@@ -28,7 +28,6 @@ SERVICE_CIDR = "10.96.0.0/16"
 SERVICE_CIDR6 = "fd00:10:96::/112"
 #: kind's default pod range, which the manifests of network plugins name.
 KIND_POD_CIDR = "10.244.0.0/16"
-KUBERNETES_SERVICE_IP = "10.96.0.1"
 DNS_SERVICE_IP = "10.96.0.10"
 CLUSTER_DOMAIN = "cluster.local"
 #: Holds the mount namespaces of nodes that have their own files, under the names of their network namespaces.
@@ -92,11 +91,6 @@ class Spec:
         for name in self.all_node_names if self.hollow_nodes else ():
             if name.startswith("hollow-") and name.removeprefix("hollow-").isdecimal():
                 raise ClusterError(f"node {name}: such names belong to the hollow nodes; choose another")
-
-    @classmethod
-    def create(cls, name: str, network: variants.Network, config: ClusterConfig, **values: Any) -> Self:
-        """Build the spec of a new cluster. ``values`` are further fields."""
-        return cls(name, network=network, config=config, **values)
 
     def with_config(self, config: ClusterConfig, **values: Any) -> Self:
         """Return a copy with another configuration. ``values`` are further fields to change."""

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import origin, selection
+from minik8s.cluster.state.clone import COMPOSE
 from minik8s.kubeclient.config import kubeconfigfile
 from minik8s.util.host import roots
 
@@ -81,7 +82,7 @@ def _local(name: str) -> Target | None:
     kubeconfig = os.path.join(home, "kubeconfig")
     # A purge leaves the kubeconfig behind if the user has added credentials to it.
     exists = os.path.exists(kubeconfig) and roots.has_spec(home)
-    if name == selection.COMPOSE and not exists and (of_clone := selection.clone_kubeconfig()):
+    if name == COMPOSE and not exists and (of_clone := selection.clone_kubeconfig()):
         roots.record(roots.current())  # `docker compose down` removes every other sign of it
         return Target(home, of_clone)
     if not exists:

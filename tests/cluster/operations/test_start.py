@@ -8,7 +8,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.health import startwatch
 from minik8s.cluster.operations.lifecycle import down
 from minik8s.cluster.operations.lifecycle.up import aftermath
-from minik8s.cluster.state import failure, inventory
+from minik8s.cluster.state import disk, inventory
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ def test_it_keeps_what_was_there_and_logs_that_explain_the_failure(monkeypatch, 
     start = Mock(startup=startup, is_usable=False, was_running=before == "running", had_directory=before != "nothing")
     monkeypatch.setattr(down, "abort_start", Mock())
     monkeypatch.setattr(inventory, "has_data", lambda home: before == "data")
-    monkeypatch.setattr(failure, "disk_hint", lambda home: "full" if before == "full disk" else "")
+    monkeypatch.setattr(disk, "hint", lambda home: "full" if before == "full disk" else "")
     monkeypatch.setattr(startwatch, "is_repairable", lambda provider: before == "stopped")
     start.diagnosis = Mock(advice=Mock(repair_advice=str))
     aftermath.recover(start, error("failed"))

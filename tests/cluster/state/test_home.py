@@ -5,7 +5,8 @@ import hashlib
 import pytest
 
 from minik8s.cluster.state import home as home_module
-from minik8s.cluster.state import inventory, selection
+from minik8s.cluster.state import inventory
+from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE
 from minik8s.cluster.state.home import Home
 
 
@@ -16,17 +17,17 @@ def clone(tmp_path, monkeypatch):
     folder.mkdir()
     for name in ("docker-compose.yml", "small.yml"):
         (folder / name).touch()
-    monkeypatch.delenv(selection.CLONE_VARIABLE, raising=False)
+    monkeypatch.delenv(CLONE_VARIABLE, raising=False)
     monkeypatch.setenv("KUBECONFIG", str(folder / "kubeconfig"))
     return folder
 
 
 @pytest.mark.parametrize("is_in_admin", [False, True])
 def test_a_clones_home_finds_the_journals_of_the_previous_release(tmp_path, clone, monkeypatch, is_in_admin):
-    home = Home(selection.COMPOSE, tmp_path / "clusters")
+    home = Home(COMPOSE, tmp_path / "clusters")
     folder = tmp_path / "pods" if is_in_admin else home.path.parent
     if is_in_admin:
-        monkeypatch.setenv(selection.CLONE_VARIABLE, str(clone))
+        monkeypatch.setenv(CLONE_VARIABLE, str(clone))
         monkeypatch.setattr(home_module, "_SHARED_IN_ADMIN", folder)
     folder.mkdir()
     ours = folder / f".operation-{hashlib.sha256(bytes(clone)).hexdigest()[:8]}-rotate-ca.json"
@@ -43,7 +44,7 @@ def test_a_clones_home_finds_the_journals_of_the_previous_release(tmp_path, clon
 
 
 def test_a_cluster_in_the_directory_has_precedence_over_the_clones(tmp_path, clone):
-    home = Home(selection.COMPOSE, tmp_path)
+    home = Home(COMPOSE, tmp_path)
     assert home.clone == str(clone)
     assert not Home("other", tmp_path).has_cluster()
 

@@ -16,6 +16,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory, origin, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.util.host import system
 from minik8s.util.host.system import LINUX
 from tests.cluster.specs import stored_spec
 
@@ -32,7 +33,7 @@ def running(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Home]:
         inventory.record_location(home)
     with subprocess.Popen(["sleep", "600"]) as process:
         command = ["python", f"--kubeconfig={home.kubeconfigs / 'scheduler'}"]
-        record = pidfile.Record(process.pid, pidfile.start_time(process.pid), command=command)
+        record = pidfile.Record(process.pid, system.start_time(process.pid), command=command)
         pidfile.save(home.run / "scheduler.pid", record)
         yield home
         process.kill()

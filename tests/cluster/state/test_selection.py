@@ -8,6 +8,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import pidfile, selection
 from minik8s.cluster.state.home import Home, clusters
+from minik8s.util.host import system
 
 
 @pytest.fixture(autouse=True)
@@ -20,7 +21,7 @@ def make(name: str, *, running: bool) -> None:
     made.create()
     made.spec_file.write_text("{}")
     if running:
-        pidfile.save(made.run / "supervisor.pid", pidfile.Record(os.getpid(), pidfile.start_time(os.getpid())))
+        pidfile.save(made.run / "supervisor.pid", pidfile.Record(os.getpid(), system.start_time(os.getpid())))
 
 
 def test_sole_cluster_is_selected_whatever_its_name() -> None:

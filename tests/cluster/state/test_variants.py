@@ -58,7 +58,7 @@ def test_the_layout_follows_the_settings_and_is_not_stored(settings, layout):
 def test_the_network_is_stored_in_the_fields_of_earlier_releases(fields, network):
     spec = Spec.from_dict({"name": "a", **fields})
     assert type(spec.network) is network
-    assert Spec.create("a", network(), spec.config).as_dict() == spec.as_dict()
+    assert Spec("a", network=network(), config=spec.config).as_dict() == spec.as_dict()
 
 
 def test_a_joined_role_writes_to_the_spec():

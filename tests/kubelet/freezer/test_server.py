@@ -5,9 +5,9 @@ import asyncio
 import orjson
 import pytest
 
-from minik8s.cluster.state.home import short_path
 from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.freezer.server import FreezeServer
+from minik8s.util.host import system
 
 
 @pytest.fixture
@@ -44,7 +44,7 @@ async def freeze(node, volume):
     def identities(*paths):
         return [(path.stat().st_dev, path.stat().st_ino) for path in paths]
 
-    with short_path(node.kubelet.layout.root / "freeze.sock") as path:
+    with system.socket_path(node.kubelet.layout.root / "freeze.sock") as path:
         reader, writer = await asyncio.open_unix_connection(path)
     writer.write(orjson.dumps({"volumes": identities(volume), "parents": identities(*volume.parents)}) + b"\n")
     return orjson.loads(await reader.readline()), reader, writer

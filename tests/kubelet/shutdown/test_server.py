@@ -14,15 +14,15 @@ from minik8s.apimachinery import meta
 from minik8s.cluster.operations.lifecycle.down import GRACE_PERIOD
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.podshutdown import pods_stopped
-from minik8s.cluster.state.home import short_path
 from minik8s.kubelet import component
 from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.shutdown import server
+from minik8s.util.host import system
 from tests.kubelet.conftest import Node, state
 
 
 async def stop_pods(node: Node, grace: int = 5) -> tuple[list[dict], asyncio.StreamWriter]:
-    with short_path(node.kubelet.layout.shutdown_socket) as path:
+    with system.socket_path(node.kubelet.layout.shutdown_socket) as path:
         reader, writer = await asyncio.open_unix_connection(path)
     writer.write(orjson.dumps({"grace": grace}) + b"\n")
     replies = [orjson.loads(await reader.readline())]

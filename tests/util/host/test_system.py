@@ -94,5 +94,7 @@ def test_the_root_is_a_mount_point():
 @pytest.mark.linux
 @pytest.mark.parametrize("linux", [True], indirect=True)
 def test_linux_starts_without_psutil():
-    program = "import sys, minik8s.cluster.supervisor as s; s.pidfile.start_time(1); sys.exit('psutil' in sys.modules)"
+    program = (
+        "import sys, minik8s.cluster.supervisor as s; s.pidfile.system.start_time(1); sys.exit('psutil' in sys.modules)"
+    )
     assert subprocess.run([sys.executable, "-c", program]).returncode == 0

@@ -23,7 +23,7 @@ from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import switching
 from minik8s.cluster.providers.registry import provider_for, provider_of
-from minik8s.cluster.state import failure, pidfile
+from minik8s.cluster.state import disk, failure, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged
@@ -235,7 +235,7 @@ async def _fail_on_crash_loop(home: Home, plan_: Plan, store: StoreWatch) -> Non
             raise ClusterError(f"the supervisor has ended; its log ends with:\n{failure.log_tail(home, 'supervisor')}")
         await asyncio.sleep(_poll_interval(began, 0.5))
         unrecorded = [process.name for process in plan_.processes if not (home.run / f"{process.name}.pid").exists()]
-        if unrecorded and failure.disk_hint(home):
+        if unrecorded and disk.hint(home):
             raise ClusterError(f"{unrecorded[0]} cannot write its pid file")
 
 

@@ -14,8 +14,8 @@ from minik8s.cluster.operations.health import addons, crashes, lockouts, staleco
 from minik8s.cluster.operations.health.readiness import is_ready
 from minik8s.cluster.operations.store import repair
 from minik8s.cluster.operations.workflow import journal
-from minik8s.cluster.planning.machine import is_control_plane, nodes_kubeconfig
 from minik8s.cluster.planning.machine import name as machine_name
+from minik8s.cluster.planning.machine import nodes_kubeconfig
 from minik8s.cluster.planning.parts import NODE_COMPONENTS
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import snapshotschedule
@@ -180,14 +180,14 @@ async def _add_machines(report: Status, home: Home, spec: Spec) -> None:
 def _unready_control_plane(plane: "Machine", report: Status, spec: Spec) -> str:
     """Advise a removal only where ``node remove`` works, and for a machine of which no part is seen to run."""
     problem = f"control plane {plane.name} is not ready"
-    if is_control_plane(spec) and plane.name == machine_name(spec):
+    if spec.role.runs_control_plane and plane.name == machine_name(spec):
         return f"{problem}: it is this machine, whose API server fails at {plane.address}"
     if machines.UP in plane.members.values():
         return f"{problem}, but its store member answers: run mk8s status there"
     if any(node.ready and node.name in plane.nodes for node in report.nodes):
         return f"{problem}, but its node is still Ready: run mk8s status there"
     removal = f"mk8s node remove {plane.name}"
-    if not is_control_plane(spec):
+    if not spec.role.runs_control_plane:
         return f"{problem}; if it is lost for good, on another control plane: {removal}"
     return f"{problem}; if it is lost for good: {removal} --name {report.cluster}"
 
@@ -233,16 +233,16 @@ def _missing_routes(provider: Handle, nodes: list[dict[str, Any]]) -> list[str]:
 async def _nodes(provider: Handle, report: Status) -> list[NodeRow]:
     """List the real nodes, and count the hollow ones in the report. A failure becomes one of the report's problems."""
     spec = provider.spec
-    kubeconfig = provider.kubeconfig if is_control_plane(spec) else nodes_kubeconfig(spec, provider.home)
+    kubeconfig = provider.kubeconfig if spec.role.runs_control_plane else nodes_kubeconfig(spec, provider.home)
     try:
         async with Client(Config.load(str(kubeconfig)), user_agent="mk8s-status", timeout=_TIMEOUT) as client:
             async with asyncio.timeout(_TIMEOUT):
                 node_list = await client.resource("v1", "nodes").list()
-                if is_control_plane(spec):
+                if spec.role.runs_control_plane:
                     report.problems += await addons.problems(spec, client)
     except (ApiError, TransportError, TimeoutError) as error:
         report.problems.append(f"the API server does not answer: {error_text(error)}")
-        explain = validity.of_cluster if is_control_plane(spec) else validity.of_worker
+        explain = validity.of_cluster if spec.role.runs_control_plane else validity.of_worker
         if clock_problem := explain(provider.home.pki, report.cluster):
             report.problems.append(clock_problem)
         return []

@@ -23,7 +23,6 @@ from minik8s.cluster.machines.sharedimages import Archive
 from minik8s.cluster.operations.images import builders, exports, imagecopies
 from minik8s.cluster.operations.nodes import membership
 from minik8s.cluster.operations.podowners import with_pod_owners
-from minik8s.cluster.planning import machine
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.processes import control
 from minik8s.cluster.providers import placement
@@ -47,7 +46,7 @@ def submit(home: Home, request: Request, *, stdin: int | None = None, result: Re
     On a control plane that other machines have joined or can join, they also get what is loaded or built.
     """
     spec = provider_of(home).spec
-    if isinstance(request, Load | Build) and not machine.is_control_plane(spec):
+    if isinstance(request, Load | Build) and not spec.role.runs_control_plane:
         print("warning: only this machine gets the image; for all, run this on a control plane", file=sys.stderr)
     if not isinstance(request, Load | Build | Remove) or not _shares_images(home, spec):
         return _run_here(home, request, stdin, result)
@@ -75,7 +74,7 @@ def _target(home: Home) -> Target:
 
 
 def _shares_images(home: Home, spec: Spec) -> bool:
-    if not machine.is_control_plane(spec):
+    if not spec.role.runs_control_plane:
         return False
     if spec.role.admits_machines:
         return True

@@ -244,9 +244,7 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
     With ``adopt_running``, adopt running processes even if their flags differ (used by upgrades).
     """
     launch(home, spec, progress, rejoin.preparation_of(spec), adopt_running=adopt_running)
-    await_launched(
-        home, spec, progress, timeout, catches_up=machine.is_control_plane(spec), adopt_running=adopt_running
-    )
+    await_launched(home, spec, progress, timeout, catches_up=spec.role.runs_control_plane, adopt_running=adopt_running)
 
 
 def await_launched(

@@ -117,7 +117,7 @@ def _processes_by_directory() -> dict[str, list[tuple[str, pidfile.Record]]]:
             log = _DELETED_LOG.fullmatch(os.readlink(f"/proc/{pid}/fd/2"))
             if log and not roots.has_spec(log["directory"]) and _is_ours(pid):
                 for member in [pid, *system.children(pid)] if log["process"] == "supervisor" else [pid]:
-                    if born := pidfile.start_time(member):
+                    if born := system.start_time(member):
                         record = pidfile.Record(member, born)
                         processes.setdefault(log["directory"], []).append((log["process"], record))
     return processes

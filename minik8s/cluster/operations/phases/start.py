@@ -16,7 +16,7 @@ from minik8s.cluster.operations.workflow import runner
 from minik8s.cluster.operations.workflow.journal import journal_of_up_part
 from minik8s.cluster.operations.workflow.runner import Phase, Step, Undo
 from minik8s.cluster.providers.interface import Action, Diagnosis, Lifecycle, Startup
-from minik8s.cluster.state import failure
+from minik8s.cluster.state import disk, failure
 
 
 @dataclass
@@ -85,7 +85,7 @@ class Start:
 
     def explained(self, error: ClusterError) -> ClusterError:
         """Return the error of a failed phase, with its likely causes."""
-        hint = "" if isinstance(error, failure.NoSpaceError) else failure.disk_hint(self.startup.home)
+        hint = "" if isinstance(error, failure.NoSpaceError) else disk.hint(self.startup.home)
         if self.startup.launched and not self.is_usable:
             error = self._watch().explained(error)
         return ClusterError(f"{error}{hint}") if hint else error

@@ -16,7 +16,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import filesystem
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Handle
-from minik8s.cluster.state.home import short_path
+from minik8s.util.host import system
 
 _REPLY_SECONDS = 60.0
 
@@ -68,7 +68,7 @@ class _Kubelet:
     def connect(self) -> bool:
         self._connection.settimeout(_REPLY_SECONDS)
         try:
-            with short_path(self._provider.home.node(self._node) / "freeze.sock") as path:
+            with system.socket_path(self._provider.home.node(self._node) / "freeze.sock") as path:
                 self._connection.connect(path)
         except OSError:
             return False

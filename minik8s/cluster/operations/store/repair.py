@@ -69,7 +69,7 @@ class Report:
 def local_spec(home: Home) -> Spec:
     """Load the spec of a cluster whose store members are managed here. Raises ClusterError for any other."""
     spec = Spec.load(home)
-    if not machine.is_control_plane(spec):
+    if not spec.role.runs_control_plane:
         raise ClusterError("this machine is a worker, and has no store: run this on a control plane")
     if not store_members(home):
         raise ClusterError(f"cluster {home.name} uses an external etcd: use etcdctl snapshot save and restore")

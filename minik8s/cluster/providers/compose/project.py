@@ -15,7 +15,7 @@ from docker.errors import APIError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers.compose.command import Command
 from minik8s.cluster.providers.compose.containers import ONE_OFF, PROJECT, SERVICE, STAND_IN_SUFFIX, inspect_services
-from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import CLONE_VARIABLE
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Compose
 from minik8s.util.host import programs, statefile
@@ -76,7 +76,7 @@ class Project:
         self._variables = variables
         self._api_version = "auto"
         #: Whether this process runs in a container of the project's service ``admin``.
-        self.is_inside = not variables and selection.CLONE_VARIABLE in os.environ
+        self.is_inside = not variables and CLONE_VARIABLE in os.environ
 
     @contextlib.contextmanager
     def engine(self) -> Iterator[Any]:

@@ -28,6 +28,7 @@ from minik8s.cluster.providers.compose.stack import KILL_TIMEOUT, Stack
 from minik8s.cluster.providers.interface import DOWN, Action, Launch, Provider, Startup
 from minik8s.cluster.providers.orchestration import Edits
 from minik8s.cluster.state import inventory, origin, selection, target
+from minik8s.cluster.state.clone import clone
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -53,7 +54,7 @@ class ComposeProvider(Provider):
         self.is_clone = spec is None
         if spec is None:
             endpoint, _ = dockerhost.configured()
-            self.project = Project(endpoint, Path(selection.clone()), {})
+            self.project = Project(endpoint, Path(clone()), {})
         else:
             self.project = Project(spec.endpoint or dockerhost.DEFAULT, home.path / "compose", variables_of(spec))
         self.stack = Stack(self.project, self.start_command, is_clone=self.is_clone)
@@ -75,7 +76,9 @@ class ComposeProvider(Provider):
 
         config = ClusterConfig()
         config.compose = {"COMPOSE_PROJECT_NAME": self.project.name}
-        spec = Spec.create(self.home.name, ComposeNetwork(), config, runtime="docker", endpoint=self.project.endpoint)
+        spec = Spec(
+            self.home.name, network=ComposeNetwork(), config=config, runtime="docker", endpoint=self.project.endpoint
+        )
         spec.etcd = 3 if len(named("etcd")) > 1 else 1
         spec.apiservers = len(named("apiserver")) or 1
         for container in self.project.containers().values():

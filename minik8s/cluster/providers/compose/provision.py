@@ -64,7 +64,7 @@ def desired_spec(options: UpOptions, home: Home, stored: Spec | None) -> Spec:
     config = options.config.copy()
     config.compose = variables
     size = {"nodes": options.nodes or 1, "etcd": options.etcd or 1, "apiservers": options.apiservers or 1}
-    return Spec.create(home.name, ComposeNetwork(), config, runtime="docker", endpoint=endpoint, **size)
+    return Spec(home.name, network=ComposeNetwork(), config=config, runtime="docker", endpoint=endpoint, **size)
 
 
 def _check(options: UpOptions) -> None:

@@ -15,7 +15,8 @@ from minik8s.cluster.providers.compose import provision, toolbox
 from minik8s.cluster.providers.compose.project import Project
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.providers.orchestration import Restore, Volumes
-from minik8s.cluster.state import inventory, selection
+from minik8s.cluster.state import inventory
+from minik8s.cluster.state.clone import CLONE_VARIABLE
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.inventory import Inventory, Kind
 from minik8s.cluster.state.spec import SERVICE_CIDR, Spec
@@ -45,7 +46,7 @@ class ProjectRestore(Restore):
         self._command = ["mk8s", "backup", "restore", f"--name={home.name}", *(["--replace"] if replace else [])]
         if not set(self._nodes) <= {f"node-{number + 1}" for number in range(MAX_NODES)}:
             raise ClusterError(f"{file} is damaged: no Compose cluster has the nodes {self._nodes}")
-        if selection.CLONE_VARIABLE in os.environ and not home.clone:
+        if CLONE_VARIABLE in os.environ and not home.clone:
             raise ClusterError(
                 f"this container can restore only its own cluster: leave out --name, or use {_SECOND_CLONE}"
             )

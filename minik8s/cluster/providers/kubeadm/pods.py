@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.fullplan import NETNS
+from minik8s.cluster.planning.addons import NETNS
 from minik8s.cluster.planning.kubeadm import control_plane
 from minik8s.cluster.planning.parts import STANDARD_READYZ
 from minik8s.cluster.planning.upstream import selection
@@ -16,6 +16,7 @@ from minik8s.cluster.providers.kubeadm import programs
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
 from minik8s.cluster.state.variants import Rootless
+from minik8s.util.host import system
 
 #: Component -> the name of its static pod and of its program.
 STATIC_PODS = {
@@ -77,7 +78,7 @@ class Pods:
                 with contextlib.suppress(OSError, ClusterError):  # it has exited, or is another user's
                     network = self.namespaces(pod.node)["net"]
                     if pod.program == program and os.path.samefile(f"/proc/{pid}/ns/net", network):
-                        records.setdefault(name, pidfile.Record(pid, pidfile.start_time(pid)))
+                        records.setdefault(name, pidfile.Record(pid, system.start_time(pid)))
         return records
 
 

@@ -21,6 +21,7 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import Rootless
 from minik8s.net import resolvconf
+from minik8s.util.host import system
 from tests.cluster.specs import stored_spec
 from tests.kubelet.cri.conftest import own_network
 from tests.security.wires import run
@@ -188,6 +189,6 @@ def test_loopback_port_is_the_clusters_only_if_one_of_its_processes_listens_at_t
     home.create()
     with socket.create_server(("127.0.0.1", 30080)):
         assert f"(pid {os.getpid()})" in ownership.stranger_at(spec, home, "127.0.0.1", 30080)
-        pidfile.save(home.run / "published.pid", pidfile.Record(os.getpid(), pidfile.start_time(os.getpid())))
+        pidfile.save(home.run / "published.pid", pidfile.Record(os.getpid(), system.start_time(os.getpid())))
         assert ownership.stranger_at(spec, home, "127.0.0.1", 30080) == ""
         assert ownership.stranger_at(spec, home, "127.0.0.2", 30080) != ""

@@ -15,6 +15,7 @@ from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
+from minik8s.util.host import system
 from tests.cluster.operations.stopped import KEY, VALUE, stopped_cluster, stored
 
 QUIET = Progress(quiet=True)
@@ -26,7 +27,7 @@ def home(tmp_path: Path) -> Iterator[Home]:
     home = stopped_cluster(tmp_path)
     with subprocess.Popen(["sleep", "600"]) as supervisor, subprocess.Popen(["sleep", "600"]) as member:
         for name, process in (("supervisor", supervisor), ("etcd-0", member)):
-            pidfile.save(home.run / f"{name}.pid", pidfile.Record(process.pid, pidfile.start_time(process.pid)))
+            pidfile.save(home.run / f"{name}.pid", pidfile.Record(process.pid, system.start_time(process.pid)))
         yield home
         supervisor.kill()
         member.kill()

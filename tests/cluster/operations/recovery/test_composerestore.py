@@ -19,6 +19,7 @@ from minik8s.cluster.providers.compose.containers import ONE_OFF
 from minik8s.cluster.providers.compose.project import Project
 from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.cluster.operations.stopped import KEY, VALUE, stored
@@ -39,7 +40,7 @@ def volumes(tmp_path, monkeypatch):
 
     def empty():
         shutil.rmtree(root, ignore_errors=True)
-        home = Home(selection.COMPOSE, toolbox.PKI / "clusters")
+        home = Home(COMPOSE, toolbox.PKI / "clusters")
         home.create()
         stored_spec(
             home.name, runtime="docker", bridged=False, settings={"compose": {"COMPOSE_PROJECT_NAME": "x"}}
@@ -117,12 +118,12 @@ def test_a_failed_restore_purges_the_project_only_if_it_created_it(tmp_path, mon
 @pytest.fixture
 def clone(tmp_path, monkeypatch):
     """Act as in ``docker compose run admin``. Return the cluster, and the stand-in for the toolbox's ``run``."""
-    monkeypatch.setenv(selection.CLONE_VARIABLE, str(tmp_path))
+    monkeypatch.setenv(CLONE_VARIABLE, str(tmp_path))
     monkeypatch.setattr(Project, "_admin_labels", lambda _: {ONE_OFF: "True"})
     container = {"Config": {"Env": []}}
     monkeypatch.setattr(Project, "containers", lambda _: dict.fromkeys(("admin", "etcd-0", "node-1"), container))
     monkeypatch.setattr(toolbox, "run", run := Mock(return_value=0))
-    return Home(selection.COMPOSE, tmp_path), run
+    return Home(COMPOSE, tmp_path), run
 
 
 def restore_in(home, nodes=("node-1",), *, dry_run):

@@ -14,7 +14,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import toolbox
 from minik8s.cluster.providers.compose.project import OVERRIDE, Project
 from minik8s.cluster.providers.compose.restore import ProjectRestore
-from minik8s.cluster.state import selection
+from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE
 from minik8s.cluster.state.home import Home
 
 QUIET = Progress(quiet=True)
@@ -53,11 +53,11 @@ def compose(monkeypatch):
 
 @pytest.fixture
 def home(tmp_path, clone, compose, monkeypatch):
-    monkeypatch.delenv(selection.CLONE_VARIABLE, raising=False)
+    monkeypatch.delenv(CLONE_VARIABLE, raising=False)
     monkeypatch.setenv("KUBECONFIG", str(clone / "kubeconfig"))
     monkeypatch.setenv("MK8S_HOME", str(tmp_path / "clusters"))
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/docker.sock")
-    return Home(selection.COMPOSE)
+    return Home(COMPOSE)
 
 
 def names_in(folder):

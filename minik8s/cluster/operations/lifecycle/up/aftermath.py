@@ -8,7 +8,7 @@ from minik8s.cluster.operations.health import startwatch
 from minik8s.cluster.operations.lifecycle import down
 from minik8s.cluster.operations.phases.start import Start
 from minik8s.cluster.providers.interface import Diagnosis
-from minik8s.cluster.state import failure, inventory
+from minik8s.cluster.state import disk, inventory
 from minik8s.cluster.state.variants import Joined
 
 
@@ -98,5 +98,5 @@ def _before(start: Start) -> Before:
 
 def _cause(start: Start, error: BaseException) -> Cause:
     if isinstance(error, ClusterError):
-        return Cause.FULL_DISK if failure.disk_hint(start.startup.home) else Cause.ERROR
+        return Cause.FULL_DISK if disk.hint(start.startup.home) else Cause.ERROR
     return Cause.INTERRUPT if isinstance(error, KeyboardInterrupt) else Cause.BUG
