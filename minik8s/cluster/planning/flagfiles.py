@@ -111,7 +111,7 @@ def pack(arguments: Iterable[str]) -> Bundle:
 def _add(bundle: Bundle, path: Path, fields: _Fields) -> str:
     """Add a file and those that its ``fields`` name, and return its path in the bundle."""
     content = path.read_bytes()
-    if path.parent.name == FOLDER and _COPY_PATH.search(content):  # undo `unpack`, also that of an earlier release
+    if path.parent.name == FOLDER and _COPY_PATH.search(content):  # undo `unpack`, also as stored by <= 0.3.0
         content = _COPY_PATH.sub(lambda match: _add(bundle, path.with_name(match[1].decode()), {}).encode(), content)
     elif fields:
         document = _parsed(content)

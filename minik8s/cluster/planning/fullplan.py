@@ -39,13 +39,6 @@ def full_plan(spec: Spec, home: Home) -> Plan:
     return cluster_plan
 
 
-def components(spec: Spec, home: Home) -> list[Process]:
-    """Plan every component as a process, also those that run in pods."""
-    from minik8s.cluster.planning.kubeadm import ordinary_plan
-
-    return (ordinary_plan if isinstance(spec.layout, Kubeadm) else full_plan)(spec, home).processes
-
-
 def _with_gateway(cluster_plan: Plan, spec: Spec, home: Home) -> Plan:
     """Add the gateway's processes and, without root, the relay to the machine's network."""
     addons.add_to_plan(cluster_plan, spec, home)

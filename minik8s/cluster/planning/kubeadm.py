@@ -104,7 +104,7 @@ def ordinary_plan(spec: Spec, home: Home) -> Plan:
     """Plan a cluster with one store member and the standard ports, whose API and store are published."""
     node = control_plane(spec)
     published = [PortMapping("tcp", "127.0.0.1", spec.port("apiserver-0"), node, API_PORT), *spec.config.published]
-    if "etcd-0/client" in spec.ports:  # a cluster that an older release started has none
+    if "etcd-0/client" in spec.ports:  # stored by <= 0.1.0 without one
         published.append(PortMapping("tcp", "127.0.0.1", spec.port("etcd-0/client"), node, 2379))
     inner = replace(spec, etcd=1)
     inner.config = spec.config.copy()

@@ -92,7 +92,7 @@ class Home:
         A cluster that an older release started has none until its next ``up``, and gets the user's.
         """
         own = self.kubeconfigs / OWN_KUBECONFIG
-        return own if own.exists() else self.kubeconfig
+        return own if own.exists() else self.kubeconfig  # stored by <= 0.1.0
 
     @property
     def unverified_restore(self) -> Path:

@@ -8,6 +8,7 @@ port.
 Every command imports this module, so it imports little.
 """
 
+import json
 import os
 
 from minik8s.util.host import roots
@@ -38,7 +39,7 @@ def _last_location(directory: "str | os.PathLike[str]") -> str:
     recorded = _recorded(directory)
     if _is_same(recorded, directory):
         return recorded
-    named = _named_by_pid_files(directory)  # an earlier version may have run it here since, and recorded nothing
+    named = _named_by_pid_files(directory)  # stored by <= 0.1.0, which may have run it here since
     if _is_same(named, directory):
         return named
     return recorded or named or _with_same_identity(directory)
@@ -141,10 +142,8 @@ def read_or_empty(path: str) -> bytes:
 
 def _read_json(path: str) -> "dict[str, Any]":
     """Return the JSON object in a file; an empty one if the file is missing or damaged."""
-    import orjson
-
     try:
-        content = orjson.loads(read_or_empty(path))
+        content = json.loads(read_or_empty(path))
     except ValueError:
         return {}
     return content if isinstance(content, dict) else {}

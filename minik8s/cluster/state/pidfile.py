@@ -84,8 +84,9 @@ def save(path: Path, record: Record) -> None:
             file.truncate()
 
 
-def load(path: Path) -> Record | None:
+def load(path: Path | str) -> Record | None:
     """Read a pid file; return None if it is missing or unreadable, or came with a copy of another cluster."""
+    path = Path(path)
     if origin.original(path.parent.parent):
         return None
     try:

@@ -105,9 +105,7 @@ def clone_kubeconfig() -> str:
 
 
 def _is_running(folder: str) -> bool:
-    from pathlib import Path
-
     from minik8s.cluster.state import pidfile
 
-    record = pidfile.load(Path(folder, "run", "supervisor.pid"))
+    record = pidfile.load(f"{folder}/run/supervisor.pid")
     return record.alive if record else os.path.exists(f"{folder}/compose/kubeconfig")

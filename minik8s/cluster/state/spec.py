@@ -329,7 +329,7 @@ class Spec:
 
     @property
     def service_cidr(self) -> str:
-        return self.config.service_subnet or SERVICE_CIDR
+        return self.config.service_subnet or SERVICE_CIDR  # stored by <= 0.4.0
 
     @property
     def service_cidr6(self) -> str:
@@ -435,7 +435,7 @@ class Spec:
     @property
     def has_load_balancer(self) -> bool:
         """Whether :data:`LOAD_BALANCER` runs. A cluster of an earlier release gets it with its next ``up``."""
-        return _FIRST_BACKEND in self.ports
+        return _FIRST_BACKEND in self.ports  # stored by <= 0.1.0
 
     def api_port_of(self, process: str) -> int:
         """Return the port on which an API server or the load balancer listens."""

@@ -23,6 +23,7 @@ from minik8s.cluster.providers.compose.stack import Stack
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.util.host import system
 from tests.e2e.running import ROOT
 
 _OURS = ["python", "-m", "minik8s.scheduler"]
@@ -45,7 +46,7 @@ def component(home, handled="", release="", command=_OURS):
     with subprocess.Popen(program, stdout=subprocess.PIPE) as child:
         try:
             child.stdout.readline()
-            record = pidfile.Record(child.pid, pidfile.start_time(child.pid), command=command, release=release)
+            record = pidfile.Record(child.pid, system.start_time(child.pid), command=command, release=release)
             pidfile.save(home.run / "scheduler.pid", record)
             yield record
         finally:

@@ -1,12 +1,11 @@
 """Downloads the binaries of an upstream release into the user's cache. Only verified files get there."""
 
 import hashlib
-import os
 import platform
 import re
 import tempfile
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,12 +19,10 @@ from minik8s.util.host import programs, statefile, system
 if TYPE_CHECKING:
     import httpx
 
-_SITE = "https://dl.k8s.io/release"
 _MIRROR = "MK8S_KUBERNETES_MIRROR"
 _RELEASE = re.compile(r"v1\.\d+\.\d+(-(alpha|beta|rc)\.\d+)?", re.ASCII)
 _MINOR = re.compile(r"v1\.\d+", re.ASCII)
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
-_TIMEOUT = 60.0
 #: The first minor version with the admission plugin DenyServiceExternalIPs, and with the EndpointSlices that we read.
 _OLDEST_MINOR = 21
 
@@ -130,19 +127,7 @@ def _first_word(version: str, path: str) -> str:
     return words[0] if words else ""
 
 
-@contextmanager
-def _get(version: str, path: str) -> "Iterator[httpx.Response]":
-    import httpx  # a start from the cache does not need this import
+def _get(version: str, path: str) -> "AbstractContextManager[httpx.Response]":
+    from minik8s.cluster.operations.lifecycle import releasesite
 
-    from minik8s.net import egress
-
-    url = f"{(os.environ.get(_MIRROR) or _SITE).rstrip('/')}/{path}"
-    without_login = re.sub(r"//[^/]*@", "//", url)
-    failure = f"cannot get Kubernetes {version}: {without_login}"
-    try:
-        with egress.client(follow_redirects=True, timeout=_TIMEOUT) as client, client.stream("GET", url) as response:
-            if not response.is_success:
-                raise ClusterError(f"{failure} answers {response.status_code}; check that the site has this release")
-            yield response
-    except (httpx.HTTPError, httpx.InvalidURL) as error:
-        raise ClusterError(f"{failure}: {egress.describe(error)}; {_MIRROR} selects another site") from None
+    return releasesite.get(version, path, _MIRROR)

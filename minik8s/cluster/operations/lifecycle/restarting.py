@@ -2,7 +2,7 @@
 
 from minik8s.cluster.certs import remote_access
 from minik8s.cluster.host.networking import ports
-from minik8s.cluster.operations.lifecycle import down
+from minik8s.cluster.operations.lifecycle import down, up
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -17,8 +17,6 @@ def stop(home: Home, progress: Progress) -> None:
 
 def start(home: Home, progress: Progress) -> None:
     """Resume this machine's part of a cluster, as ``mk8s up`` does."""
-    from minik8s.cluster.operations.lifecycle import up  # slow, and a restore needs it only after a failure
-
     spec = up.resume(up.UpOptions(home.name, parent=home.path.parent), home, progress).spec
     if (home.path / "kubeconfig-remote").exists():
         remote_access.kubeconfig(home, spec)

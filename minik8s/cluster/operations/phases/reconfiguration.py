@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.phases import kubeletswitch, verify
-from minik8s.cluster.operations.rewrites import localize, userfiles
+from minik8s.cluster.operations.rewrites import userfiles
 from minik8s.cluster.operations.workflow.baselines import KUBELET_SWITCH
 from minik8s.cluster.operations.workflow.journal import Journal
 from minik8s.cluster.operations.workflow.runner import Phase, Step, Undo
 from minik8s.cluster.planning import flagfiles
-from minik8s.cluster.planning.fullplan import components, full_plan
+from minik8s.cluster.planning.components import components
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.planning.plan import flags_of
@@ -68,7 +68,9 @@ class Change:
         if not self._is_checked:
             return
         if self._changes_encryption():
-            _require_readable(self._spec, self._home, self._progress)
+            from minik8s.cluster.operations.phases import encryption
+
+            encryption.require_readable(self._spec, self._home, self._progress)
         if stored_key("upstream") in self._previous:  # the flags may be meant for the other binary
             return
         alike = {(process.module, frozenset(flags)): process for process, flags in self.affected()}
@@ -163,21 +165,3 @@ def _stop_readers(edited: set[str], home: Home, progress: Progress) -> None:
     if names := [process.name for process in running if not edited.isdisjoint(process.flags)]:
         progress.done(f"restarting {', '.join(names)}, whose files have changed")
         control.ask_once(home, {"do": "remove", "names": names})
-
-
-def _require_readable(spec: Spec, home: Home, progress: Progress) -> None:
-    from minik8s.cluster.machines import sharedsettings  # these are slow to import
-    from minik8s.cluster.operations.store import storevalues
-
-    try:
-        values = storevalues.stored_values(home, spec)
-    except sharedsettings.StoreUnavailable as error:
-        progress.note(f"not checked whether the encryption keys can read the stored objects: {error}")
-        return
-    if keys := localize.unreadable(values, spec, home):
-        raise ClusterError(
-            f"the new encryption configuration cannot read {len(keys)} of the stored objects, such as {keys[0]}, so "
-            "it was not applied. Put the previous key, or the provider identity, back as the last one before anything "
-            "restarts. Run up again, and rewrite the objects: mk8s get secrets -A -o json | mk8s replace -f -\n"
-            f"If the key is lost for good: mk8s store delete {keys[0]} --name {home.name}"
-        )

@@ -63,7 +63,7 @@ def workloads(journal: Journal, progress: Progress, *, restarts_pods: bool = Tru
 
     def recorded() -> Baseline | None:
         before: Baseline | None = journal.facts.get(WORKLOADS)
-        if before and not restarts_pods:  # the journals of 0.5.0 list them even so
+        if before and not restarts_pods:  # stored by <= 0.5.0, whose journals list them even so
             return {**before, "containers": []}
         return before
 

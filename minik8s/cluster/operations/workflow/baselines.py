@@ -20,8 +20,8 @@ class Baseline(TypedDict):
     ready: dict[str, int]
     #: The containers that will not survive. Until its kubelet reports, a pod's stored status still calls them ready.
     containers: list[str]
-    #: The harmful conditions of each node that must gain none. The records of 0.5.0 have no nodes.
-    conditions: NotRequired[dict[str, list[str]]]
+    #: The harmful conditions of each node that must gain none.
+    conditions: NotRequired[dict[str, list[str]]]  # stored by <= 0.5.0 without them
 
 
 def merged(earlier: Baseline | None, later: Baseline) -> Baseline:

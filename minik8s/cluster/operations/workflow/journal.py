@@ -18,7 +18,7 @@ UP_PART = "up-part"
 UPGRADE = "upgrade"
 JOIN = "join"
 #: The names under which earlier releases record an operation.
-_FORMER_NAMES = {UP: "flags"}
+_FORMER_NAMES = {UP: "flags"}  # stored by <= 0.5.0
 
 
 class Journal:

@@ -40,7 +40,7 @@ def settings(config: Cluster, stored: Spec | None, note: Callable[[str], None]) 
 def service_cidr(config: Cluster, stored: Spec | None, note: Callable[[str], None]) -> str | None:
     """Return the Service ranges to ask for. Earlier releases ignored the field, so for theirs it is unapplied."""
     ranges = config.networking.serviceSubnet
-    if ranges and stored and not stored.config.service_subnet:
+    if ranges and stored and not stored.config.service_subnet:  # stored by <= 0.4.0
         if not set(ranges.split(",")) <= set(stored.service_cidrs.split(",")):
             note(_fixed("serviceSubnet", stored.service_cidrs, stored))
         return None

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from minik8s.api.proxymodes import NFTABLES
 from minik8s.cluster import ClusterError
-from minik8s.cluster.planning.fullplan import components
+from minik8s.cluster.planning.components import components
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.state.home import Home

@@ -8,7 +8,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.up import kindlayout
 from minik8s.cluster.planning import addonpods
 from minik8s.cluster.planning import kubeadm as layout
-from minik8s.cluster.planning.fullplan import components, full_plan
+from minik8s.cluster.planning.components import components
+from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.upstream import checks
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import files
