@@ -7,8 +7,11 @@ import contextlib
 import os
 import re
 import socket
+from collections.abc import AsyncIterator
+from functools import partial
 from http import HTTPStatus
 from http.server import SimpleHTTPRequestHandler
+from typing import Any, NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from minik8s.cli import flags
@@ -16,19 +19,21 @@ from minik8s.cli.command import declare
 from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, concurrent
+from minik8s.componentbase.serving import asgi
+from minik8s.componentbase.serving.connection import allow_status
 from minik8s.kubeclient.config.kubeconfig import ConfigError
 from minik8s.kubeclient.transport.http import route
 from minik8s.kubeclient.transport.wire import CONNECT_TIMEOUT, TransportError
-from minik8s.net import keepalive, relay
-from minik8s.net.http1.heads import RequestHead
-from minik8s.net.http1.parser import BadHead
-from minik8s.net.http1.reading import read_head
-from minik8s.net.httprequest import encode_head, encode_response_head
+from minik8s.net import httpstream, keepalive, relay
+from minik8s.net.httprequest import encode_response_head
 from minik8s.util.errors import error_text
 
-_MAX_HEAD = 1 << 16
-#: Request headers that the proxy replaces with its own.
-_REPLACED = ("host", "connection", "authorization")
+#: How long a client's connection stays open without a request.
+_IDLE_SECONDS = 120
+#: Request headers that the proxy replaces with its own. uvicorn answers ``Expect`` itself.
+_REPLACED = ("host", "connection", "authorization", "expect")
+#: Response headers that describe the server's connection, not the client's.
+_HOP_BY_HOP = ("connection", "keep-alive", "trailer")
 
 
 class ProxyOptions(GlobalOptions):
@@ -70,16 +75,14 @@ async def proxy(session: Session, options: ProxyOptions) -> int:
     if options.disable_filter and not options.unix_socket:
         print_error("Request filter disabled, your proxy is vulnerable to XSRF attacks, please be cautious")
 
-    async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with contextlib.closing(writer), contextlib.suppress(asyncio.CancelledError):
-            await _serve(session, options, (reader, writer))
-
+    protocol = asgi.protocol_factory(partial(serve, session, options), _IDLE_SECONDS)
+    loop = asyncio.get_running_loop()
     try:
         if options.unix_socket:
             os.umask(0o077)  # whoever can connect has the user's credentials
-            server = await asyncio.start_unix_server(connected, options.unix_socket, limit=_MAX_HEAD)
+            server = await loop.create_unix_server(protocol, options.unix_socket)
         else:
-            server = await asyncio.start_server(connected, options.address, options.port, limit=_MAX_HEAD)
+            server = await loop.create_server(protocol, options.address, options.port)
     except OSError as error:
         place = f"unix {options.unix_socket}" if options.unix_socket else f"tcp {options.address}:{options.port}"
         raise CliError(f"listen {place}: {error.strerror}") from None
@@ -89,9 +92,9 @@ async def proxy(session: Session, options: ProxyOptions) -> int:
     return 0
 
 
-def _compile(patterns: str | list[re.Pattern[str]]) -> list[re.Pattern[str]]:
-    """Compile a flag's comma-separated regular expressions, unless they are compiled already."""
-    return [re.compile(part) for part in patterns.split(",") if part] if isinstance(patterns, str) else patterns
+def _compile(patterns: str) -> list[re.Pattern[str]]:
+    """Compile a flag's comma-separated regular expressions."""
+    return [re.compile(part) for part in patterns.split(",") if part]
 
 
 def allowed(options: ProxyOptions, host: str, path: str, method: str = "GET") -> bool:
@@ -110,18 +113,32 @@ def allowed(options: ProxyOptions, host: str, path: str, method: str = "GET") ->
     return accepted and not any(pattern.search(unquote(path)) for pattern in _compile(options.reject_paths))
 
 
-async def _serve(session: Session, options: ProxyOptions, client: relay.Connection) -> None:
-    """Answer one client connection: with a refusal, a file of ``--www``, or whatever the API server sends."""
-    reader, _ = client
+class _Request(NamedTuple):
+    """A client's request, with ASGI's two callables. ``connection`` is the client's :class:`Protocol`."""
+
+    method: str
+    query: str
+    headers: list[tuple[str, str]]
+    connection: Any
+    receive: Any
+    send: Any
+
+    def header(self, name: str) -> str:
+        return dict(self.headers).get(name, "")
+
+
+async def serve(session: Session, options: ProxyOptions, scope: Any, receive: Any, send: Any) -> None:
+    """The ASGI application: answer with a refusal, a file of ``--www``, or whatever the API server sends."""
+    headers = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in scope["headers"]]
+    query = scope["query_string"].decode("latin-1")
+    request = _Request(scope["method"], query and f"?{query}", headers, scope["connection"], receive, send)
     try:
-        head = await read_head(reader)
-        request = RequestHead(head)
-    except OSError:  # the client left
-        return
-    except (BadHead, asyncio.IncompleteReadError):
-        await _refuse(client, HTTPStatus.BAD_REQUEST)
-        return
-    path = f"/{request.target.lstrip('/')}"
+        await _route(session, options, request, f"/{scope['raw_path'].decode('latin-1').lstrip('/')}")
+    except asyncio.CancelledError:  # Ctrl-C, which uvicorn would log as a failure of each request
+        request.connection.transport.close()
+
+
+async def _route(session: Session, options: ProxyOptions, request: _Request, path: str) -> None:
     api_prefix = f"/{options.api_prefix.strip('/')}".rstrip("/")
     www_prefix = f"/{options.www_prefix.strip('/')}".rstrip("/")
     is_for_api = f"{path}/".startswith(f"{api_prefix}/")
@@ -130,34 +147,37 @@ async def _serve(session: Session, options: ProxyOptions, client: relay.Connecti
     limits_api = f"{api_prefix}/".startswith(("/api/", "/apis/"))
     if not (serves_file or limits_api):  # the filters must see the path that the API server gets
         path = f"/{path.removeprefix(api_prefix).lstrip('/')}"
-    if not (is_for_api or is_for_files):
-        await _refuse(client, HTTPStatus.NOT_FOUND)
-    elif not allowed(options, dict(request.headers).get("host", ""), path.partition("?")[0], request.method):
-        await _refuse(client, HTTPStatus.FORBIDDEN)
-    elif serves_file:
-        await _serve_file(options.www, www_prefix, head, client)
+    if request.header("transfer-encoding").lower() not in ("", "chunked"):
+        await _refuse(request, HTTPStatus.BAD_REQUEST)
+    elif not (is_for_api or is_for_files):
+        await _refuse(request, HTTPStatus.NOT_FOUND)
+    elif not allowed(options, request.header("host"), path, request.method):
+        await _refuse(request, HTTPStatus.FORBIDDEN)
     else:
         try:
-            server = await _send_head(session, options, request.method, path, request.headers)
-        except (OSError, ValueError, ConfigError, TransportError) as error:
-            reason = error_text(error)
-            print_error(f"Error while proxying request to {session.config.server}: {reason}")
-            await _refuse(client, HTTPStatus.INTERNAL_SERVER_ERROR, reason)
-        else:
-            await relay.tunnel(client, server)
+            if serves_file:
+                await _serve_file(options.www, www_prefix, request, path)
+            else:
+                await _serve_api(session, options, request, path)
+        except (OSError, ValueError, ConfigError, TransportError, httpstream.HttpError) as error:
+            if not request.connection.transport.is_closing():
+                reason = error_text(error)
+                print_error(f"Error while proxying request to {session.config.server}: {reason}")
+                await _refuse(request, HTTPStatus.INTERNAL_SERVER_ERROR, reason)
 
 
-async def _refuse(client: relay.Connection, status: HTTPStatus, reason: str = "") -> None:
-    reader, writer = client
+async def _refuse(request: _Request, status: HTTPStatus, reason: str = "") -> None:
+    """Answer with an error, and close the connection once a client that is still sending has read it."""
     body = (reason or status.phrase).encode()
     headers = {"Content-Type": "text/plain; charset=utf-8", "Content-Length": str(len(body)), "Connection": "close"}
+    reader, writer = request.connection.take_over()
     with contextlib.suppress(OSError):
         await relay.send(writer, encode_response_head(status, headers.items()) + body)
     await relay.close(reader, writer)
 
 
-async def _serve_file(folder: str, prefix: str, head: bytes, client: relay.Connection) -> None:
-    """Relay a request to the standard library's file server, which runs in a thread."""
+async def _serve_file(folder: str, prefix: str, request: _Request, path: str) -> None:
+    """Relay a request to the standard library's file server, which runs in a thread and lists directories as Go's."""
 
     class Files(SimpleHTTPRequestHandler):
         def translate_path(self, path: str) -> str:
@@ -171,25 +191,20 @@ async def _serve_file(folder: str, prefix: str, head: bytes, client: relay.Conne
             Files(far, ("", 0), None, directory=folder)  # type: ignore[arg-type]
 
     near, far = socket.socketpair()
-    reader, writer = await asyncio.open_connection(sock=near)
-    writer.write(head)
-    await asyncio.gather(asyncio.to_thread(respond), relay.tunnel(client, (reader, writer)))
+    files = await asyncio.open_connection(sock=near)
+    await asyncio.gather(asyncio.to_thread(respond), _forward(request, files, path, request.headers))
 
 
-async def _send_head(
-    session: Session, options: ProxyOptions, method: str, path: str, headers: list[tuple[str, str]]
-) -> relay.Connection:
-    """Connect to the API server, and send a request's line and headers with the user's credentials."""
+async def _serve_api(session: Session, options: ProxyOptions, request: _Request, path: str) -> None:
+    """Connect to the API server, and forward the request with the user's credentials."""
     server = urlsplit(session.config.server)
-    upgrade = any(name == "upgrade" for name, _ in headers)
-    upstream_headers = [(name, value) for name, value in headers if name not in _REPLACED]
-    upstream_headers += [
+    headers = [(name, value) for name, value in request.headers if name not in _REPLACED]
+    headers += [
         ("host", server.netloc),
-        ("connection", "upgrade" if upgrade else "close"),
+        ("connection", "upgrade" if request.header("upgrade") else "close"),
         *session.client.identity().items(),
     ]
     prefix = server.path.rstrip("/") if options.append_server_path else ""
-    head = encode_head(method, prefix + path, upstream_headers)
     tls = session.client.tls
     async with asyncio.timeout(CONNECT_TIMEOUT):
         upstream_reader, upstream = await asyncio.open_connection(
@@ -198,5 +213,40 @@ async def _send_head(
             server_hostname=(session.config.tls_server_name or server.hostname) if tls else None,
         )
     keepalive.guard_stream(upstream_reader, upstream)
-    upstream.write(head)
-    return upstream_reader, upstream
+    await _forward(request, (upstream_reader, upstream), prefix + path, headers)
+
+
+async def _forward(request: _Request, server: relay.Connection, path: str, headers: list[tuple[str, str]]) -> None:
+    """Send the request on the server's connection and stream the response back, or join the two after an upgrade.
+
+    Raises HttpError if there is no response.
+    """
+    response = await httpstream.exchange(server, request.method, path + request.query, headers, _body(request, server))
+    with contextlib.closing(response):
+        if response.status == HTTPStatus.SWITCHING_PROTOCOLS:
+            await httpstream.splice(response, *request.connection.take_over())
+            return
+        returned = [(name, value) for name, value in response.listed if name not in _HOP_BY_HOP]
+        if response.length is not None and response.status not in (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_MODIFIED):
+            returned.append(("content-length", str(response.length)))
+        allow_status(response.status)
+        await asgi.start_response(request.send, response.status, returned)
+        try:
+            async for piece in response.body():
+                await request.send({"type": "http.response.body", "body": piece, "more_body": True})
+        except httpstream.HttpError:  # the client must see that the body is incomplete
+            request.connection.transport.close()
+        else:
+            await request.send({"type": "http.response.body"})
+
+
+async def _body(request: _Request, server: relay.Connection) -> AsyncIterator[bytes]:
+    """Yield the request's body in its own framing. Then wait, and end the server's connection if the client leaves."""
+    is_chunked = bool(request.header("transfer-encoding"))
+    while (message := await request.receive())["type"] == "http.request":
+        if data := message["body"]:
+            yield b"%x\r\n%b\r\n" % (len(data), data) if is_chunked else data
+        if is_chunked and not message["more_body"]:
+            is_chunked = False
+            yield b"0\r\n\r\n"
+    relay.abandon(server[1].transport)

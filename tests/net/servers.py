@@ -10,6 +10,7 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Stream
 from minik8s.apiserver.serving import server as api_server
 from minik8s.cli.cmd import proxy as cli_proxy
+from minik8s.cli.flags import parse
 from minik8s.componentbase.serving import asgi
 
 
@@ -42,6 +43,7 @@ async def pod(stack, backend):
 
 async def mk8s_proxy(stack, backend):
     session = Mock(config=Mock(server=backend.url(""), proxy_url=""), client=Mock(tls=None, identity=dict))
-    options = Mock(api_prefix="/", www="", www_prefix="/static/")
-    server = await asyncio.start_server(lambda *client: cli_proxy._serve(session, options, client), "127.0.0.1", 0)
+    options = parse(cli_proxy.ProxyOptions, ["--disable-filter"])
+    protocol = asgi.protocol_factory(partial(cli_proxy.serve, session, options))
+    server = await asyncio.get_running_loop().create_server(protocol, "127.0.0.1", 0)
     return port_of(stack, server)

@@ -57,8 +57,6 @@ async def test_requests_pass_unless_their_framing_is_ambiguous(start):
     async with contextlib.AsyncExitStack() as stack:
         port = await start(stack, await listen(stack, WebServer(echo, 100).protocol))
         for name, request in PASSED.items():
-            if start is mk8s_proxy and b"Upgrade" in request:
-                continue  # it leaves the closing of such a connection to the API server
             for pieces in ([request], request.splitlines(keepends=True)):
                 assert (await ask(port, *pieces)).endswith(b"\r\n\r\na\n\nb"), name
         for name, request in REFUSED.items():
