@@ -8,7 +8,6 @@ import sys
 from minik8s import USE_WSL
 from minik8s.cli.registry import find
 from minik8s.cli.root import run
-from minik8s.util.errors import error_text
 
 
 def _use_utf8() -> None:
@@ -26,24 +25,6 @@ def _print_notice() -> None:
     if (file := os.environ.get("MK8S_NOTICE_FILE")) and os.path.exists(file):
         with open(file) as notice:
             sys.stderr.write(notice.read())
-
-
-def _explain(error: Exception) -> str:
-    """Return the message for a failure that a file or a full disk explains, or an empty string for a bug."""
-    from minik8s.cluster.state import disk
-    from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
-    from minik8s.util.host.userfile import EditError
-
-    if isinstance(error, EditError):
-        return str(error)
-    if isinstance(error, MalformedConfig):
-        return error.with_remedy()
-    if disk.is_no_space(error):
-        return disk.explain(error)
-    if isinstance(error, OSError) and error.filename:
-        return f"open {error.filename}: {str(error.strerror).lower()}"
-    hint = "" if os.environ.get("MK8S_DEBUG") else disk.hint()
-    return f"{error_text(error)}{hint}" if hint else ""
 
 
 def _drop_unwritable_output() -> None:
@@ -75,7 +56,9 @@ def main(argv: list[str] | None = None) -> int:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 1
     except Exception as error:
-        if not (message := _explain(error)):
+        from minik8s.cli.util.crashes import explain
+
+        if not (message := explain(error)):
             raise
         print(f"error: {message}", file=sys.stderr)
         _drop_unwritable_output()

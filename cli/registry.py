@@ -13,10 +13,10 @@ from minik8s.cli.flags import declared_flags
 #: ``minik8s.cli``. A command that only groups subcommands has none.
 GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     "Local clusters": {
-        "up": (".local.lifecycle", "Start a cluster, wait until it is ready, and apply manifests"),
-        "down": (".local.lifecycle", "Stop a cluster, keeping its data unless --purge is set"),
+        "up": (".local.up", "Start a cluster, wait until it is ready, and apply manifests"),
+        "down": (".local.down", "Stop a cluster, keeping its data unless --purge is set"),
         "upgrade": (".local.upgrade", "Upgrade a running cluster to this version of minik8s"),
-        "status": (".local.lifecycle", "Show each cluster process with its PID, address, health and memory"),
+        "status": (".local.status", "Show each cluster process with its PID, address, health and memory"),
         "doctor": (".local.doctor", "Check whether this machine can run a cluster, and suggest fixes"),
         "with": (".local.temporary", "Run a command against a temporary cluster"),
         "envtest": (".envtest.assets", "Write a KUBEBUILDER_ASSETS directory for Go test suites"),
@@ -185,7 +185,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "wait": (".cmd.wait", "Block until objects meet a condition, exist or are deleted"),
         "diff": (".cmd.diff", "Show what applying manifests would change"),
         "replace": (".cmd.replace", "Overwrite objects with their manifests"),
-        "kustomize": (".kustomize", "Print the manifests that a kustomization builds"),
+        "kustomize": (".cmd.kustomize", "Print the manifests that a kustomization builds"),
     },
     "Labels, annotations and completion": {
         "label": (".cmd.label", "Add, change or remove the labels of objects"),
@@ -205,9 +205,9 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "config get-users": (".cmd.config", "List the names of the user entries"),
         "config rename-context": (".cmd.config", "Give a context a new name"),
         "config set": (".cmd.config", "Assign one kubeconfig property by its dotted path"),
-        "config set-cluster": (".cmd.config", "Add or change a cluster entry"),
-        "config set-context": (".cmd.config", "Add or change a context"),
-        "config set-credentials": (".cmd.config", "Add or change a user entry"),
+        "config set-cluster": (".cmd.config_entries", "Add or change a cluster entry"),
+        "config set-context": (".cmd.config_entries", "Add or change a context"),
+        "config set-credentials": (".cmd.config_entries", "Add or change a user entry"),
         "config unset": (".cmd.config", "Remove one kubeconfig property by its dotted path"),
         "config use-context": (".cmd.config", "Switch to another context"),
         "config view": (".cmd.config", "Print the kubeconfig, with credentials hidden by default"),

@@ -7,11 +7,11 @@ from operator import attrgetter
 from minik8s.cli import flags
 from minik8s.cli.command import declare
 from minik8s.cli.flaggroups import GlobalOptions, NoHeadersFlags
-from minik8s.cli.printers import printing
 from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.restmapper import preferred_versions
 from minik8s.cli.util.session import Session
+from minik8s.cli.util.terminal import columns
 
 #: The order of the resources, by ``--sort-by``.
 _SORT_KEYS = {"": attrgetter("group", "plural"), "name": attrgetter("plural"), "kind": attrgetter("kind")}
@@ -48,7 +48,7 @@ async def api_resources(session: Session, options: ApiResourcesOptions) -> int:
     if is_wide:
         header += ["VERBS", "CATEGORIES"]
     rows = [_row(resource, is_wide) for resource in resources]
-    printing.columns(rows, header=None if options.no_headers else header)
+    columns(rows, header=None if options.no_headers else header)
     return 0
 
 

@@ -11,6 +11,7 @@ from minik8s.cli.flaggroups import AllNamespacesFlags, NoHeadersFlags, PrintFlag
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
+from minik8s.cli.util.terminal import columns
 
 _VERBS = (
     "get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "use", "bind", "impersonate",
@@ -104,7 +105,7 @@ async def _list(session: Session, options: AuthCanIOptions) -> int:
 
     header = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"]
     rows.sort(key=_rule_order)
-    printing.columns(rows, header=None if options.no_headers else header)
+    columns(rows, header=None if options.no_headers else header)
     return 0
 
 
@@ -135,5 +136,5 @@ async def whoami(session: Session, options: PrintFlags) -> int:
     if user.get("groups"):
         rows.append(["Groups", _go_list(user["groups"])])
     rows += [[f"Extra: {key}", _go_list(values)] for key, values in sorted((user.get("extra") or {}).items())]
-    printing.columns(rows, header=["ATTRIBUTE", "VALUE"])
+    columns(rows, header=["ATTRIBUTE", "VALUE"])
     return 0

@@ -15,6 +15,7 @@ from minik8s.cli.resource.builder import list_all, parse_names
 from minik8s.cli.resource.watching import until_request_timeout
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
+from minik8s.cli.util.terminal import columns
 
 
 class EventsOptions(AllNamespacesFlags, ChunkFlags, PrintFlags, NoHeadersFlags):
@@ -76,7 +77,7 @@ def _print_listed(session: Session, options: EventsOptions, selected: list[Objec
     elif selected or options.watch:
         header = ["LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"]
         header = ["NAMESPACE", *header] if options.all_namespaces else header
-        printing.columns([_row(e, options) for e in selected], header=None if options.no_headers else header)
+        columns([_row(e, options) for e in selected], header=None if options.no_headers else header)
     else:
         scope = "" if options.all_namespaces else f" in {session.namespace} namespace"
         print(f"No events found{scope}.", file=sys.stderr)
@@ -89,7 +90,7 @@ def _print_watched(event: Object, options: EventsOptions) -> None:
     if output:
         _print_objects([event], options, as_list=False)
     else:
-        printing.columns([_row(event, options)])
+        columns([_row(event, options)])
 
 
 def _print_objects(selected: list[Object], options: EventsOptions, *, as_list: bool) -> None:

@@ -11,9 +11,9 @@ from minik8s.apimachinery.quantity import Quantity
 from minik8s.cli import flags
 from minik8s.cli.command import declare
 from minik8s.cli.flaggroups import AllNamespacesFlags, FieldSelectorFlags, NoHeadersFlags, SelectorFlags
-from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session
+from minik8s.cli.util.terminal import columns
 from minik8s.kubeclient import ApiError
 
 Usage = dict[str, Quantity]
@@ -60,7 +60,7 @@ async def nodes(session: Session, options: TopNodeOptions) -> int:
             cells += [text, f"{share}%"]
         rows.append([*cells, ""])
     header = ["NAME", "CPU(cores)", "CPU(%)", "MEMORY(bytes)", "MEMORY(%)", ""]
-    printing.columns(rows, header=None if options.no_headers else header)
+    columns(rows, header=None if options.no_headers else header)
     return 0
 
 
@@ -96,7 +96,7 @@ async def pods(session: Session, options: TopPodOptions) -> int:
         blank = [""] * len(header)
         total = _sum([container for pod in metrics for container in pod["containers"]])
         rows += [[*blank, _LINE, _LINE, ""], [*blank, *_usage_cells(total), ""]]
-    printing.columns(rows, header=None if options.no_headers else [*header, "CPU(cores)", "MEMORY(bytes)", ""])
+    columns(rows, header=None if options.no_headers else [*header, "CPU(cores)", "MEMORY(bytes)", ""])
     return 0
 
 

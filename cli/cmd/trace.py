@@ -20,12 +20,13 @@ from minik8s.cli import flags
 from minik8s.cli.cmd.apply import ApplyOptions, apply_object
 from minik8s.cli.command import declare
 from minik8s.cli.flaggroups import FilenameFlags, GlobalOptions, OutputFlags
-from minik8s.cli.printers import printing, timeline
+from minik8s.cli.printers import timeline
 from minik8s.cli.resource import builder
 from minik8s.cli.resource.crashloops import crash_loop
 from minik8s.cli.resource.readiness import has_failed, is_ready
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session, pretty_json
+from minik8s.cli.util.terminal import columns
 from minik8s.componentbase.tracing import otlp
 from minik8s.componentbase.tracing.spans import Document, Span, new_trace_id
 from minik8s.kubeclient.rest import ApiError
@@ -458,7 +459,7 @@ async def ls(session: Session, options: TraceListOptions) -> int:
         for entry in listed["items"]
     ]
     if rows:
-        printing.columns(rows, header=["ID", "START", "TOOK", "SPANS", "ERRORS", "REQUEST"])
+        columns(rows, header=["ID", "START", "TOOK", "SPANS", "ERRORS", "REQUEST"])
     return 0
 
 

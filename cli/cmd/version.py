@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from importlib import metadata
 from typing import Any
 
 from minik8s.cli import flags
@@ -14,11 +15,9 @@ from minik8s.cli.util.session import Session, pretty_json
 
 
 def client_version() -> str:
-    from importlib.metadata import PackageNotFoundError, version
-
     try:
-        return f"v{version('minik8s')}"
-    except PackageNotFoundError:  # run from a checkout that is not installed
+        return f"v{metadata.version('minik8s')}"
+    except metadata.PackageNotFoundError:  # run from a checkout that is not installed
         return "(not installed)"
 
 

@@ -14,7 +14,7 @@ from typing import TypeVar
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
 from minik8s.cli import flags
-from minik8s.cli.cmd import advice
+from minik8s.cli.cmd import advice, diskadvice
 from minik8s.cli.command import declare
 from minik8s.cli.flaggroups import AllNamespacesFlags, FilenameFlags, SelectorFlags
 from minik8s.cli.localcluster import componentstates
@@ -94,8 +94,6 @@ async def _advised(result: _ResultT, session: Session) -> _ResultT:
     about_disks = [each for each in result.findings if each.reason in ("DiskPressure", "DiskFull") and not each.cluster]
     if not about_disks:
         return result
-    from minik8s.cli.cmd import diskadvice
-
     return await diskadvice.with_usage(result, about_disks, session)
 
 

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Iterable, Sequence
 
 from minik8s.cli.local import temporary as foreground
-from minik8s.cli.local.lifecycle import interrupt
+from minik8s.cli.local.reporting import interrupt
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import temporary
 from minik8s.cluster.operations.lifecycle.up import UpOptions

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import json
+import os
 import time
 
 from minik8s.cli.federation import install
@@ -29,8 +30,14 @@ async def remember_members(home: Home, hub: Client) -> None:
         print_error(escaped(f"Warning: the list of members in {home.path / MARKER} is stale: {disk.explain(error)}"))
 
 
+def is_hub(home: Home) -> bool:
+    return os.path.exists(home.path / MARKER)
+
+
 def update_hub(home: Home) -> None:
-    """Give a running hub this version's CRDs and ClusterRole, which its add-on needs. A failure is a warning."""
+    """If the running cluster is a hub, give it the CRDs and ClusterRole of this version. A failure is a warning."""
+    if not is_hub(home):
+        return
 
     async def update() -> None:
         async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s", blocking=True) as hub:
@@ -51,7 +58,7 @@ def purge_warning(home: Home) -> str:
     member_list = "its members"
     account = "federation-hub-ID"
     short_id = "ID"
-    with contextlib.suppress(OSError, ValueError, KeyError, TypeError):  # earlier versions left the file empty
+    with contextlib.suppress(OSError, ValueError, KeyError, TypeError):  # stored by <= 0.1.0: an empty file
         record = json.loads((home.path / MARKER).read_text())
         if not record["members"]:
             return ""

@@ -150,26 +150,10 @@ def tls_secret(options: CreateSecretTlsOptions) -> Object:
     if not (options.cert and options.key):
         raise CliError("key and cert must be specified")
     data = {"tls.crt": _read(options.cert), "tls.key": _read(options.key)}
-    _check_key_pair(data["tls.crt"], data["tls.key"])
+    from minik8s.cli.generators.keypair import check_key_pair
+
+    check_key_pair(data["tls.crt"], data["tls.key"])
     return _secret(options, "kubernetes.io/tls", data)
-
-
-def _check_key_pair(certificate: bytes, key: bytes) -> None:
-    """Raise CliError unless these are a certificate and its key. The server would store anything."""
-    from cryptography import x509
-    from cryptography.exceptions import UnsupportedAlgorithm
-    from cryptography.hazmat.primitives.serialization import load_pem_private_key
-
-    for name, content in (("certificate", certificate), ("key", key)):
-        if b"-----BEGIN " not in content:
-            raise CliError(f"tls: failed to find any PEM data in {name} input")
-    try:
-        certified = x509.load_pem_x509_certificate(certificate).public_key()
-        public = load_pem_private_key(key, None).public_key()
-    except (ValueError, TypeError, UnsupportedAlgorithm):
-        raise CliError("tls: --cert must be a certificate, and --key an unencrypted private key") from None
-    if certified != public:
-        raise CliError("tls: private key does not match public key")
 
 
 class CreateSecretDockerRegistryOptions(FromFileFlags):

@@ -11,7 +11,7 @@ from minik8s.cli import flags
 from minik8s.cli.command import declare_local
 from minik8s.cli.flags import Flag, FlagError, Options, accepted_flags, declared_flags, parse
 from minik8s.cli.kind import action, commands
-from minik8s.cli.local.lifecycle import interrupt
+from minik8s.cli.local.reporting import interrupt
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import disk
 from minik8s.kubeclient.config.kubeconfigfile import ConfigError

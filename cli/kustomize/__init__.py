@@ -8,21 +8,11 @@ follows kustomize 5.7, the version in kubectl 1.34. Read ``builder`` first. It u
 - ``references`` updates the fields that name a renamed object
 """
 
-from __future__ import annotations
-
 import os
-import sys
-from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli import flags
-from minik8s.cli.command import declare
-from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.kustomize.filenames import NAMES
-from minik8s.cli.printers.printing import dump_yaml
-from minik8s.cli.util.errors import CliError, write_error
-from minik8s.cli.util.session import Session
-from minik8s.util.formats import reader
+from minik8s.cli.util.errors import CliError
 
 
 def is_kustomization(path: str) -> bool:
@@ -51,7 +41,7 @@ def build(folder: str) -> list[Object]:
     """Build a kustomization and return its objects in the order in which kubectl applies them. Raises CliError."""
     from minik8s.cli.kustomize import external
 
-    _check_exists(folder)
+    check_exists(folder)
     if program := external.find():
         return program.objects(folder)
     from minik8s.cli.kustomize import builder
@@ -59,38 +49,7 @@ def build(folder: str) -> list[Object]:
     return builder.build(folder)
 
 
-class KustomizeOptions(GlobalOptions):
-    output: str = flags.string("write to this file, or to one file per object in this directory", short="o")
-
-
-@declare("kustomize", KustomizeOptions, usage="DIR", examples="mk8s kustomize overlays/dev")
-async def kustomize(session: Session, options: KustomizeOptions) -> int:
-    """Build a kustomization, and print it or write it to the file or directory in ``--output``."""
-    from minik8s.cli.kustomize import external
-
-    if len(options.words) > 1:
-        raise CliError(f"specify one path to {NAMES[0]}")
-    folder = options.words[0] if options.words else "."
-    if options.output and os.path.isdir(options.output):
-        for name, obj in _by_file_name(build(folder)):
-            _write(Path(options.output, name), dump_yaml(obj))
-        return 0
-
-    _check_exists(folder)
-    if program := external.find():
-        text = reader.decode(program.output(folder), folder)
-    else:
-        from minik8s.cli.kustomize import builder
-
-        text = "---\n".join(map(dump_yaml, builder.build(folder)))
-    if options.output:
-        _write(Path(options.output), text)
-    else:
-        sys.stdout.write(text)
-    return 0
-
-
-def _check_exists(folder: str) -> None:
+def check_exists(folder: str) -> None:
     """Raise CliError with kubectl's message if a path that starts with ``/`` or ``.`` does not exist.
 
     Any other name may be a remote repository, so it is not checked here.
@@ -100,30 +59,3 @@ def _check_exists(folder: str) -> None:
             f"must build at directory: not a valid directory: evalsymlink failure on '{folder}' : lstat {folder}: "
             "no such file or directory"
         )
-
-
-def _by_file_name(objects: list[Object]) -> list[tuple[str, Object]]:
-    """Return a (file name, object) pair for each object, with the file names that kustomize uses.
-
-    The names start with the namespace only if the objects are in more than one namespace.
-    """
-    from minik8s.cli.kustomize.resources import NO_NAMESPACE, ResourceId
-
-    ids = [ResourceId.from_object(obj) for obj in objects]
-    has_several_namespaces = len({resource_id.effective_namespace for resource_id in ids} - {NO_NAMESPACE}) > 1
-    names = []
-    for resource_id in ids:
-        namespace = resource_id.effective_namespace
-        if namespace == NO_NAMESPACE or not has_several_namespaces:
-            namespace = ""
-        names.append("_".join(filter(None, (namespace, *resource_id.gvk, resource_id.name))).lower() + ".yaml")
-        if "/" in names[-1] or "\0" in names[-1]:
-            raise CliError(f"cannot write {resource_id} to a file of its own: {names[-1]!r} is not a file name")
-    return list(zip(names, objects, strict=True))
-
-
-def _write(path: Path, text: str) -> None:
-    try:
-        path.write_text(text, encoding="utf-8")
-    except OSError as error:
-        raise write_error(path, error) from None

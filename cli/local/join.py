@@ -10,15 +10,20 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Any, TypeVar
 
+from cryptography import x509
+
 from minik8s.cli import flags
 from minik8s.cli.command import declare_local
 from minik8s.cli.flags import FlagError
 from minik8s.cli.local import joined_node
 from minik8s.cli.local.clusterflags import ListPhasesFlags, NameOptions
-from minik8s.cli.local.lifecycle import print_columns
+from minik8s.cli.local.reporting import name_flag
+from minik8s.cli.util.terminal import columns
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
 from minik8s.cluster.host.networking import overlaps
+from minik8s.cluster.machines import discovery, store, tokens, uploadcerts, wireguard
+from minik8s.cluster.operations.lifecycle import joining
 from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.operations.nodes import membership
 from minik8s.cluster.planning import machine
@@ -88,8 +93,6 @@ class JoinFlags(ListPhasesFlags):
 @_reporting
 def join(options: JoinFlags) -> None:
     """Join the cluster at the given address, or resume the node that joined earlier."""
-    from minik8s.cluster.operations.lifecycle import joining
-
     _check(options)
     home = Home(options.name)
     progress = Progress()
@@ -116,7 +119,7 @@ def join(options: JoinFlags) -> None:
         joined_node.resume(home, progress, options.timeout, boot=options.boot)
     else:
         raise ClusterError("no cluster address: run mk8s token create --print-join-command on a control plane")
-    name = "" if home.name == selection.DEFAULT else f" --name {home.name}"
+    name = name_flag(home.name)
     print(
         f"\nThis machine is node {spec.node_names[0]}. mk8s status{name} shows it, mk8s down{name} stops it, "
         "and with --leave it leaves the cluster."
@@ -159,10 +162,6 @@ class TokenCreateOptions(NameOptions):
 @_reporting
 def create(options: TokenCreateOptions) -> None:
     """Create a token, after reconfiguring the cluster for the machines that may join with it."""
-    from cryptography import x509
-
-    from minik8s.cluster.machines import discovery, store, tokens, uploadcerts, wireguard
-
     home = Home(selection.cluster(options.name))
     spec = _control_plane(home)
     server = tokens.joinable(spec)
@@ -207,12 +206,10 @@ def create(options: TokenCreateOptions) -> None:
 @declare_local("token list", NameOptions, "List the bootstrap tokens of a cluster.")
 @_reporting
 def list_(options: NameOptions) -> None:
-    from minik8s.cluster.machines import tokens
-
     home = Home(selection.cluster(options.name))
     _control_plane(home)
     rows: list[list[Any]] = [tokens.row(obj, time.time()) for obj in asyncio.run(tokens.listed(home))]
-    print_columns([["TOKEN", "TTL", "EXPIRES", "USAGES", "DESCRIPTION"], *rows])
+    columns(rows, header=["TOKEN", "TTL", "EXPIRES", "USAGES", "DESCRIPTION"], trim=True)
 
 
 class TokenDeleteOptions(NameOptions):
@@ -224,8 +221,6 @@ class TokenDeleteOptions(NameOptions):
 )
 @_reporting
 def delete(options: TokenDeleteOptions) -> None:
-    from minik8s.cluster.machines import tokens
-
     home = Home(selection.cluster(options.name))
     identity = options.token.partition(".")[0]
     _control_plane(home)

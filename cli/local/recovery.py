@@ -13,11 +13,12 @@ from typing import TypeVar
 from minik8s.cli import flags
 from minik8s.cli.command import declare_local
 from minik8s.cli.local.clusterflags import ListPhasesFlags, NameOptions
-from minik8s.cli.local.lifecycle import interrupt, report
+from minik8s.cli.local.reporting import interrupt, report
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.health import lockouts
-from minik8s.cluster.operations.store import storespace
+from minik8s.cluster.operations.recovery import backup, rotation
+from minik8s.cluster.operations.store import repair, storespace
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
@@ -64,8 +65,6 @@ class BackupSaveOptions(NameOptions):
 @declare_local("backup save", BackupSaveOptions, "Save a cluster's objects, volumes, keys and settings to a file.")
 @_reporting
 def save_backup(options: BackupSaveOptions) -> None:
-    from minik8s.cluster.operations.recovery import backup
-
     file = Path(options.file)
     backup.check_target(Home(selection.cluster(options.name)), file.absolute())
     home = _beside_data(options, "backup save", output=file)
@@ -85,8 +84,6 @@ class BackupRestoreOptions(ListPhasesFlags):
 )
 @_reporting
 def restore_backup(options: BackupRestoreOptions) -> None:
-    from minik8s.cluster.operations.recovery import backup
-
     file = Path(options.file)
     if not file.is_file():
         raise ClusterError(f"{file}: there is no such file")
@@ -105,8 +102,6 @@ def restore_backup(options: BackupRestoreOptions) -> None:
 )
 @_reporting
 def check_store(options: NameOptions) -> None:
-    from minik8s.cluster.operations.store import repair
-
     if problems := _write_problems(Home(selection.cluster(options.name))):
         raise ClusterError("\n".join(problems))
     home = _beside_data(options, "store check")
@@ -154,8 +149,6 @@ class StoreRepairOptions(NameOptions):
 )
 @_reporting
 def repair_store(options: StoreRepairOptions) -> None:
-    from minik8s.cluster.operations.store import repair
-
     home = _beside_data(options, "store repair", f"--from={options.from_}")
     repaired = repair.repair(home, Progress(), options.from_)
     print(f"the store of cluster {home.name} {'is repaired' if repaired else 'has no damaged member'}")
@@ -166,8 +159,6 @@ def repair_store(options: StoreRepairOptions) -> None:
 )
 @_reporting
 def reset_store(options: NameOptions) -> None:
-    from minik8s.cluster.operations.store import repair
-
     home = _beside_data(options, "store reset")
     repair.reset(home, Progress())
     provider = provider_of(home)
@@ -183,8 +174,6 @@ class StoreDeleteOptions(NameOptions):
 @declare_local("store delete", StoreDeleteOptions, "Delete corrupt objects from the store.")
 @_reporting
 def delete_keys(options: StoreDeleteOptions) -> None:
-    from minik8s.cluster.operations.store import repair
-
     repair.delete(_beside_data(options, "store delete", "--", *options.keys), options.keys, Progress())
     print(*(f"{key} deleted" for key in options.keys), sep="\n")
 
@@ -201,8 +190,6 @@ class RotateCaOptions(NameOptions, ListPhasesFlags):
 )
 @_reporting
 def rotate_ca(options: RotateCaOptions) -> None:
-    from minik8s.cluster.operations.recovery import rotation
-
     home = Home(selection.cluster(options.name))
     others = rotation.rotate(home, Progress(), dry_run=options.dry_run)
     if selection.TOOLBOX_VARIABLE in os.environ or options.dry_run:

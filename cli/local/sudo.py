@@ -11,6 +11,8 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from minik8s.cluster import ClusterError
+from minik8s.cluster.processes import control
 from minik8s.cluster.state import home as homes
 from minik8s.cluster.state.clone import CLONE_VARIABLE
 from minik8s.cluster.state.home import Home
@@ -87,6 +89,22 @@ def running_elsewhere(name: str | None, verb: str) -> str:
                 f"cluster {home.name} runs as {owner} in {home.path}; if you mean that one, use: {program} {verb}{flag}"
             )
     return ""
+
+
+def refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
+    """Raise ClusterError if the cluster runs under another account (root or the sudo user), instead of reporting it
+    absent.
+    """
+    is_own = os.access(home.run, os.W_OK)
+    if is_own and control.supervisor_alive(home):
+        return
+    if advice := running_elsewhere(named, verb):
+        raise ClusterError(advice)
+    for folder in (home.path.parent, home.path):
+        if os.path.isdir(folder) and not os.access(folder, os.X_OK):
+            raise ClusterError(
+                f"{folder} belongs to another user; if the cluster was started with sudo, use sudo here too"
+            )
 
 
 def _running_as(uid: int) -> Iterator[Home]:

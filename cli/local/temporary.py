@@ -16,7 +16,8 @@ from minik8s.cli.command import declare_local
 from minik8s.cli.local import apparmor, faultflags, up_config
 from minik8s.cli.local.clusterflags import ClusterFlags
 from minik8s.cli.local.faultflags import FaultFlags
-from minik8s.cli.local.lifecycle import apply_and_wait, deadline_of, interrupt, report, up_options
+from minik8s.cli.local.reporting import interrupt, report
+from minik8s.cli.local.up import apply_and_wait, deadline_of, up_options
 from minik8s.cluster.operations import apifaults
 from minik8s.cluster.operations.lifecycle import temporary
 from minik8s.cluster.operations.lifecycle.up import Result

@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from minik8s.cluster.operations.lifecycle.up import Result
     from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
     from minik8s.cluster.progress import Progress
-    from minik8s.cluster.state.home import Home
 
 
 def read(options: ClusterFlags) -> ClusterConfigFile | None:
@@ -77,10 +76,3 @@ def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
         enabled = boot.enable(result.home)
         boot.start(result.home)
         progress.done(enabled)
-
-
-def remove_boot_unit(home: Home) -> None:
-    """Stop and remove the cluster's boot unit. Stopping it takes the cluster down, so call this last."""
-    boot.stop(home)
-    if boot.disable(home):
-        print(f"removed {boot.unit(home)}: cluster {home.name} no longer starts with this machine")

@@ -8,8 +8,9 @@ import sys
 from minik8s.apimachinery.release import BUILD
 from minik8s.cli import flags
 from minik8s.cli.command import declare_local
+from minik8s.cli.federation.local import update_hub
 from minik8s.cli.local.clusterflags import ListPhasesFlags, NameOptions
-from minik8s.cli.local.lifecycle import interrupt, update_hub
+from minik8s.cli.local.reporting import interrupt
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.upgrade import upgrade
 from minik8s.cluster.progress import Progress

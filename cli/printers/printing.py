@@ -14,7 +14,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.flaggroups import NoHeadersFlags, OutputFlags, PrintFlags
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import pretty_json
-from minik8s.cli.util.terminal import aligned, escaped
+from minik8s.cli.util.terminal import columns
 from minik8s.util.formats import reader
 
 if TYPE_CHECKING:
@@ -47,15 +47,6 @@ def without_managed_fields(obj: Object) -> Object:
     if "managedFields" not in meta:
         return obj
     return {**obj, "metadata": {k: v for k, v in meta.items() if k != "managedFields"}}
-
-
-def columns(rows: list[list[str]], *, header: list[str] | None = None, out: Any = None) -> None:
-    """Print left-aligned columns three spaces apart. As in kubectl, an empty last cell leaves trailing spaces."""
-    out = out or sys.stdout
-    table = ([header] if header else []) + [[escaped(text) for text in row] for row in rows]
-    for line in aligned(table):
-        out.write(line + "\n")
-    out.flush()
 
 
 def cell(value: Any) -> str:
@@ -220,18 +211,17 @@ def _json_path(kind: str, template: str) -> _Renderer:
 
 
 def _go_template(template: str) -> _Renderer:
-    from minik8s.cli.printers.gofunctions import TemplateError
-    from minik8s.cli.printers.gotemplate import Template
+    from minik8s.cli.printers import gofunctions, gotemplate
 
     try:
-        parsed = Template(template)
-    except TemplateError as error:
+        parsed = gotemplate.Template(template)
+    except gofunctions.TemplateError as error:
         raise CliError(f"error parsing template {template}, template: output:{error}") from None
 
     def render(value: Any, missing_ok: bool) -> str:
         try:
             return parsed.render(value, missing_ok=missing_ok)
-        except TemplateError as error:
+        except gofunctions.TemplateError as error:
             print(f"Error executing template: template: output:{error}", flush=True)  # kubectl tells both streams
             raise CliError(f'error executing template "{template}": template: output:{error}') from None
 

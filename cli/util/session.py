@@ -232,11 +232,7 @@ def execute(command: Command, options: GlobalOptions) -> int:
 def format_error(error: Exception, options: GlobalOptions) -> str:
     """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
     if isinstance(error, ApiError) and error.code == 401:
-        from minik8s.cluster.certs import validity
-
-        config = _load_config(options)
-        clock_problem = validity.of_connection(error, config.ca, config.cert)
-        return "\n".join(filter(None, (format_api_error(error), clock_problem)))
+        return "\n".join(filter(None, (format_api_error(error), _clock_problem(error, _load_config(options)))))
     if isinstance(error, ApiError):
         return format_api_error(error)
     if isinstance(error, NoKubeconfig) and not options.kubeconfig:
@@ -246,18 +242,22 @@ def format_error(error: Exception, options: GlobalOptions) -> str:
     if isinstance(error, ConfigError | ReadError):
         return f"error: {error}"
     if isinstance(error, TransportError):
-        from minik8s.cluster.certs import validity
-
         config = _load_config(options)
         server = config.server
         reason = error_text(error)
         message = f"error: the server {server} cannot be reached: {reason}"
-        if clock_problem := validity.of_connection(error, config.ca, config.cert):
+        if clock_problem := _clock_problem(error, config):
             return f"{message}\n{clock_problem}"
         return f"{message} (is the cluster up? try 'mk8s status'){disk_hint()}"
     if isinstance(error, CliError):
         return f"error: {error}"
     raise error
+
+
+def _clock_problem(error: ApiError | TransportError, config: Config) -> str:
+    from minik8s.cluster.certs import validity
+
+    return validity.of_connection(error, config.ca, config.cert)
 
 
 def pretty_json(value: Any, *, sort: bool = True) -> str:

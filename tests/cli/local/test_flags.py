@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.cli.local import joined_node, lifecycle
+from minik8s.cli.local import joined_node, leaving, up
 from minik8s.cli.registry import find
 from minik8s.cli.root import run
 from minik8s.cluster.operations.images import catalog
@@ -78,8 +78,8 @@ def test_a_joined_machine_refuses_flags_that_shape_a_cluster(tmp_path, monkeypat
 @pytest.mark.parametrize(("given", "seconds"), [(None, -1), (0, 1), (90, 90)])
 def test_the_grace_period_reaches_the_drain_of_a_leaving_machine(tmp_path, monkeypatch, given, seconds):
     flags = []
-    monkeypatch.setattr(joined_node, "run", lambda command, words, uses_kuberc: flags.extend(words))
-    joined_node._drain(Home("default", tmp_path), SimpleNamespace(node_names=["worker"]), given)
+    monkeypatch.setattr(leaving, "run", lambda command, words, uses_kuberc: flags.extend(words))
+    leaving._drain(Home("default", tmp_path), SimpleNamespace(node_names=["worker"]), given)
     assert f"--grace-period={seconds}" in flags
 
 
@@ -92,5 +92,5 @@ def test_a_kuberc_does_not_change_the_apply_of_up(tmp_path, monkeypatch):
     monkeypatch.setattr("minik8s.cli.util.session.execute", lambda _, options: strategies.append(options.dry_run))
     mk8s("apply -f app.yaml")
     result = SimpleNamespace(home=Home("default", tmp_path))
-    lifecycle.apply_and_wait(SimpleNamespace(filename=["app.yaml"], no_wait=True), result, None, None)
+    up.apply_and_wait(SimpleNamespace(filename=["app.yaml"], no_wait=True), result, None, None)
     assert strategies == ["client", "none"]
