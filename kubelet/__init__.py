@@ -5,8 +5,10 @@ worker reads the runtime's state from the PLEG (:mod:`kubelet.pleg`), computes t
 (:mod:`kubelet.kuberuntime.actions`, a pure function), applies them (``sync_pod`` in
 :mod:`kubelet.kuberuntime.manager`) and reports the result (:mod:`kubelet.status`). :mod:`kubelet.probes` and
 :mod:`kubelet.volumes` support it. :mod:`kubelet.node` maintains the Node and its Lease, :mod:`kubelet.server` serves
-logs, exec, attach, port-forward and stats, and :mod:`kubelet.component` builds all of these.
+logs, exec, attach, port-forward and stats, and :mod:`kubelet.component` builds all of these, some through
+:mod:`kubelet.managers`. :mod:`kubelet.app` is the process around it.
 
 Runtimes implement :mod:`kubelet.criapi`; the pod network is :mod:`kubelet.network`. All in-memory state can be
-rebuilt: containers outlive the kubelet and are identified by their labels.
+rebuilt: containers outlive the kubelet and are identified by their labels. :mod:`kubelet.migrations` recognizes those
+of earlier releases.
 """

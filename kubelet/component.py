@@ -7,52 +7,39 @@ configured when the Node gets a podCIDR. Static pods need only the runtime, so t
 
 import asyncio
 import logging
-import math
-import os
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import v1
-from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase import liveness
 from minik8s.componentbase.process import first_failure
-from minik8s.kubeclient import Client, Config, EventRecorder, Informer, ResourceClient, failureevents
+from minik8s.kubeclient import Client, EventRecorder, Informer, ResourceClient, failureevents
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.kubelet import admission, containerized, nodeview
-from minik8s.kubelet.cm.cpus.manager import CPUManager
+from minik8s.kubelet import admission, containerized, managers
 from minik8s.kubelet.cm.devices import DevicePlugins
 from minik8s.kubelet.cm.dra.manager import DRAManager
-from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.container.spec import field_path
-from minik8s.kubelet.containerized import rootdir
-from minik8s.kubelet.cri import connect, is_docker
-from minik8s.kubelet.cri.native.places import default_store
-from minik8s.kubelet.criapi import ImageService, LogLimits, ReportsFeatures, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import ImageService, ReportsFeatures, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.events import node_reference
 from minik8s.kubelet.eviction import oom
-from minik8s.kubelet.eviction.manager import EvictionManager
 from minik8s.kubelet.freezer.server import FreezeServer
-from minik8s.kubelet.images import loopback_registry, pullrecords
-from minik8s.kubelet.images.gc import ImageGCManager
 from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
-from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.kuberuntime.hooks import HandlerRunner
 from minik8s.kubelet.kuberuntime.imagemanager import ImageManager
 from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager
 from minik8s.kubelet.kuberuntime.runtimeclass import RuntimeClasses
 from minik8s.kubelet.kuberuntime.starter import ContainerStarter
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
-from minik8s.kubelet.layout import PUBLIC_LOGS, PUBLIC_ROOT, Layout
+from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.manifests.mirrors import MirrorPodController
 from minik8s.kubelet.manifests.staticpods import StaticPods
 from minik8s.kubelet.network import cnifiles
 from minik8s.kubelet.network.balancers import LoopbackBalancers, SandboxNetworks
-from minik8s.kubelet.network.interface import Plugins
 from minik8s.kubelet.network.syncer import RouteSyncer
 from minik8s.kubelet.node import machine, status
 from minik8s.kubelet.node.lease import NodeLease
+from minik8s.kubelet.node.podcidr import PodCidrFollower
 from minik8s.kubelet.node.registration import NodeRegistration
 from minik8s.kubelet.node.state import NodeState
 from minik8s.kubelet.options import Options
@@ -62,7 +49,6 @@ from minik8s.kubelet.pods.dispatcher import PodDispatcher
 from minik8s.kubelet.pods.freshnode import FreshNodePods
 from minik8s.kubelet.pods.housekeeping import Housekeeping
 from minik8s.kubelet.pods.podworkers import PodWorkers
-from minik8s.kubelet.pods.policywait import PolicyWait
 from minik8s.kubelet.pods.prerequisites import Prerequisites
 from minik8s.kubelet.pods.reporter import StatusReporter
 from minik8s.kubelet.pods.worker import PodWorker
@@ -72,10 +58,9 @@ from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.resize.resizer import Resizer
 from minik8s.kubelet.server import criserver
 from minik8s.kubelet.server.server import KubeletServer
-from minik8s.kubelet.shutdown.phases import periods
 from minik8s.kubelet.shutdown.server import ShutdownServer
 from minik8s.kubelet.status.manager import StatusManager
-from minik8s.kubelet.volumes import handover, propagation
+from minik8s.kubelet.volumes import handover
 from minik8s.kubelet.volumes.certificates import CertificateProjections
 from minik8s.kubelet.volumes.csi.plugin import CSIPlugin
 from minik8s.kubelet.volumes.manager import VolumeManager
@@ -86,17 +71,10 @@ from minik8s.kubelet.volumes.tokens import TokenManager
 from minik8s.util.backoff import Backoff
 from minik8s.util.linux import netns
 from minik8s.util.linux.privileges import has_root
-from minik8s.util.world import MACHINE, World, enter
-
-if TYPE_CHECKING:
-    from minik8s.kubelet.shutdown.manager import ShutdownManager
 
 log = logging.getLogger(__name__)
 
 _RUNTIME_RETRY = Backoff(0.2, cap=5.0)
-_CIDR_RETRY = Backoff(0.2, cap=30.0)
-#: After this, a restarted kubelet reports that the pod network is not ready.
-_CIDR_WAIT_SECONDS = 5.0
 _PLEG_STALE_SECONDS = 180
 
 
@@ -127,11 +105,9 @@ class Kubelet:
         self.images = images
         self._root = root
         self._secrets_in_memory = secrets_in_memory
-        self.cidr = options.pod_cidr
         self.pods_taken = False
         self._sources_ready = False
         self._node_at_start: v1.Node = {}
-        self._cidr_task: asyncio.Task[None] | None = None
 
         self.layout = Layout(options.root_dir)
         self.layout.make()
@@ -146,10 +122,16 @@ class Kubelet:
         self._build_pod_sources()
         self._build_observers()
         self._build_volumes_and_devices(root)
-        self.cpus = self._new_cpu_manager()
-        self.evictions = self._new_eviction_manager()
-        self.shutdown = self._new_shutdown_manager()
-        self.settings = self._new_settings()
+        self._pod_cidr = PodCidrFollower(runtime, options.pod_cidr, self.node_state.request_update)
+        self.cpus = managers.cpu_manager(options, runtime, self.cache, self.layout, self._active_uids)
+        reporting = self.status_manager, self.node_state, self._record_node_event
+        self.evictions = managers.eviction_manager(
+            options, runtime, images, self.cache, self.layout, self.static.has, *reporting
+        )
+        self.shutdown = managers.shutdown_manager(options, self.cache, *reporting)
+        self.settings = managers.node_settings(
+            options, self.layout, self.machine, self.cpus, self.devices, self._pod_cidr
+        )
         self._build_node_reporting()
 
     # --- construction -------------------------------------------------------------------------------------------
@@ -218,70 +200,6 @@ class Kubelet:
     def _new_certificates(self) -> "CertificateProjections":
         return CertificateProjections(self.client, self.node_state.get_node, self.workers.retry, self.events.event)
 
-    def _new_cpu_manager(self) -> "CPUManager | None":
-        if self.options.cpu_manager_policy != "static":
-            return None
-        whole_cpus = math.ceil(self.options.reserved.get("cpu", 0) / 1000)
-        reserved = self.options.reserved_cpus or frozenset(sorted(os.sched_getaffinity(0))[:whole_cpus])
-        return CPUManager(self.runtime, self.cache, self.layout.root, reserved, self._active_uids)
-
-    def _new_eviction_manager(self) -> EvictionManager:
-        options = self.options
-        image_gc = ImageGCManager(
-            self.runtime,
-            self.images,
-            partial(machine.observe, self.layout.root),
-            options.image_gc_high_threshold,
-            options.image_gc_low_threshold,
-            options.minimum_image_ttl_duration,
-            self._record_node_event,
-        )
-        return EvictionManager(
-            options,
-            self.runtime,
-            self.cache,
-            self.layout,
-            self.status_manager,
-            # A Docker engine's images belong to the machine's user: never collect them.
-            None if is_docker(options.runtime_endpoint) else image_gc,
-            self.static.has,
-            self.node_state.request_update,
-            self._record_node_event,
-        )
-
-    def _new_shutdown_manager(self) -> "ShutdownManager | None":
-        options = self.options
-        grace_periods = options.shutdown_grace_period_by_pod_priority or periods(
-            options.shutdown_grace_period, options.shutdown_grace_period_critical_pods
-        )
-        if not grace_periods:
-            return None
-        from minik8s.kubelet.shutdown.manager import ShutdownManager
-
-        return ShutdownManager(
-            grace_periods, self.cache, self.status_manager, self.node_state.request_update, self._record_node_event
-        )
-
-    def _new_settings(self) -> NodeSettings:
-        options = self.options
-        resolv_conf = options.resolv_conf and str(nodeview.find(options.resolv_conf))
-        settings = NodeSettings(
-            name=options.node_name,
-            ips=options.node_ips,
-            layout=self.layout,
-            dns=ClusterDns(tuple(options.cluster_dns), options.cluster_domain, resolv_conf),
-            memory_capacity=self.machine.memory,
-            allocatable=status.allocatable(self.machine, options.max_pods),
-            pids_limit=max(options.pod_max_pids, 0),
-            seccomp_default=options.seccomp_default,
-            cpus=self.cpus.cpuset_for if self.cpus is not None else None,
-            cdi_devices=self.devices.cdi_devices,
-        )
-        settings.limit_propagation = partial(propagation.limit, is_native=options.runtime_endpoint.startswith("native"))
-        settings.grants_network_rights = os.geteuid() == 0 or is_docker(options.runtime_endpoint)
-        settings.has_pod_network = _has_pod_network(options.runtime_endpoint)
-        return settings
-
     def _build_node_reporting(self) -> None:
         """Build what maintains the Node and its Lease, and the informer that follows the other nodes."""
         options = self.options
@@ -307,7 +225,7 @@ class Kubelet:
         self.nodes.on(self._node_changed, lambda _, node: self._node_changed(node), self._node_deleted)
         self._api_pods = FreshNodePods(self.pods, self.nodes, options.node_name, self.workers.uids)
         self._routes = self._new_route_syncer()
-        self._policy_wait = self._new_policy_wait()
+        self._policy_wait = managers.policy_wait(options, self.events.event)
         self._balancers = self._new_loopback_balancers()
 
     def _new_loopback_balancers(self) -> LoopbackBalancers | None:
@@ -327,17 +245,6 @@ class Kubelet:
             kubeconfig=self.options.network_credential,
         )
 
-    def _new_pull_records(self) -> pullrecords.PullRecords | None:
-        options = self.options
-        engine = "" if options.runtime_endpoint.startswith("native") else options.runtime_endpoint
-        directory = pullrecords.directory(options.image_dir or default_store(options.root_dir), engine)
-        return pullrecords.PullRecords(directory) if directory and self.layout.on_disk else None
-
-    def _new_policy_wait(self) -> PolicyWait:
-        options = self.options
-        is_ours = options.network_policies_enforced and not (options.disable_default_cni or options.cni_conf_dir)
-        return PolicyWait(options.node_name, options.network_credential if is_ours else "", self.events.event)
-
     def _new_pod_sync(self, runtime_name: str) -> tuple[PodDispatcher, Housekeeping, ShutdownServer]:
         """Build the parts that start, stop and clean up pods. Call after the runtime has reported its features."""
         runtime = self.runtime
@@ -349,7 +256,7 @@ class Kubelet:
         configs = ConfigBuilder(settings, cache, self.references, self.volumes, self.services.list, record_event)
         hooks = HandlerRunner(runtime, cache)
         stopper = ContainerStopper(runtime, cache, hooks, layout, record_event)
-        images = ImageManager(self.images, self._new_pull_records())
+        images = ImageManager(self.images, managers.pull_records(self.options, layout))
         starter = ContainerStarter(
             runtime, cache, layout, images, configs, hooks, stopper, record_event, self._device_plugins.attach
         )
@@ -468,7 +375,7 @@ class Kubelet:
         await first_failure(*background, self._register_and_run(dispatcher, housekeeping))
 
     async def _register_and_run(self, dispatcher: PodDispatcher, housekeeping: Housekeeping) -> None:
-        self._node_at_start = await self.registration.register(self._resume_pod_network)
+        self._node_at_start = await self.registration.register(self._pod_cidr.resume)
         self._record_node_event("Normal", "Starting", "Starting kubelet.")
         await first_failure(
             self.registration.run(),
@@ -529,34 +436,12 @@ class Kubelet:
     def _node_changed(self, node: v1.Node) -> None:
         self.registration.seen(node)
         self.csi.node_changed()
-        self._follow_pod_cidr(node)
+        self._pod_cidr.follow(node)
 
     def _node_deleted(self, node: v1.Node) -> None:
         """Forget part of the status, so that the next period reports it, finds no Node, and registers again."""
         forgotten: v1.NodeStatus = {**node.get("status", {}), "addresses": []}
         self._node_changed({**node, "status": forgotten})
-
-    def _follow_pod_cidr(self, node: v1.Node) -> None:
-        cidr = ",".join(node["spec"].get("podCIDRs") or [node["spec"].get("podCIDR") or ""])
-        if cidr and cidr != self.cidr and not self.options.pod_cidr:
-            self.cidr = cidr
-            self._cidr_task = asyncio.create_task(self._update_pod_cidr(cidr), name="podCIDR")
-
-    async def _resume_pod_network(self, node: v1.Node) -> None:
-        """Give the runtime the podCIDR of an existing Node first, or a restart would report the node NotReady."""
-        self._follow_pod_cidr(node)
-        if self._cidr_task is not None:
-            await asyncio.wait([self._cidr_task], timeout=_CIDR_WAIT_SECONDS)
-
-    async def _update_pod_cidr(self, cidr: str) -> None:
-        for delay in _CIDR_RETRY.delays():
-            try:
-                await self.runtime.update_runtime_config(cidr)
-                break
-            except RuntimeServiceError as error:
-                log.error("podCIDR %s cannot be used: %s; retrying in %.1f s", cidr, error, delay)
-                await asyncio.sleep(delay)
-        self.registration.request_update()
 
     def _readiness_errors(self) -> list[str]:
         """Return the reasons why the node is not ready, other than those that the runtime reports."""
@@ -567,6 +452,10 @@ class Kubelet:
         if age > _PLEG_STALE_SECONDS:
             errors.append(f"PLEG is not healthy: pleg was last seen active {age:.0f}s ago; threshold is 3m0s")
         return errors
+
+    @property
+    def cidr(self) -> str:
+        return self._pod_cidr.value
 
     @property
     def registered(self) -> bool:
@@ -586,78 +475,3 @@ class Kubelet:
         self, pod: v1.Pod, container: v1.Container, type_: str, reason: str, message: str
     ) -> None:
         self.events.event(pod, type_, reason, message, field_path=field_path(pod, container))
-
-
-def _has_pod_network(endpoint: str) -> bool:
-    if endpoint.startswith("native"):
-        return netns.can_configure()
-    return not is_docker(endpoint) or has_root() or containerized.is_enabled()
-
-
-def _cni_configurations(options: Options) -> str:
-    return options.cni_conf_dir or (cnifiles.CONFIGURATIONS if options.disable_default_cni else "")
-
-
-def _configure_node_view(options: Options, layout: Layout) -> None:
-    """Have the kubelet read the node's mounts, and the CNI configuration that a pod has installed on the node."""
-    mounts = {mount.inside: mount.outside for mount in options.node_mounts}
-    if options.host_paths != "machine":  # drivers write their CDI specs through a hostPath
-        mounts = {"/etc/cdi": f"{layout.host_paths}/etc/cdi", "/var/run/cdi": f"{layout.host_paths}/run/cdi"} | mounts
-    configurations = _cni_configurations(options)
-    is_mounted = any(Path(configurations).is_relative_to(inside) for inside in mounts)
-    own = cnifiles.find(layout.cni_files, configurations)
-    if own and not is_mounted and cnifiles.shares_machine(layout.root):
-        mounts[configurations] = str(own)
-        if not options.cni_conf_dir:  # with that flag, the machine's directory counts until this one exists
-            layout.make()
-            own.mkdir(parents=True, exist_ok=True)
-    nodeview.configure(mounts, layout.root)
-
-
-def _cni_plugins(options: Options, layout: Layout) -> Plugins | None:
-    """Return where the node's CNI plugins and their files are, or None if it has the built-in pod network."""
-    configurations = _cni_configurations(options)
-    if not configurations:
-        return None
-    programs = [str(nodeview.find(directory)) for directory in options.cni_bin_dir]
-    if not cnifiles.shares_machine(layout.root):
-        return Plugins(configurations, tuple(programs))
-    # What a DaemonSet installs comes first, and the machine provides the reference plugins.
-    installed = [directory for directory in options.cni_bin_dir if cnifiles.is_known(directory)]
-    mounts = {mount.inside: mount.outside for mount in options.node_mounts if cnifiles.is_known(mount.inside)}
-    mounts |= {PUBLIC_ROOT: str(layout.root), PUBLIC_LOGS: str(layout.logs.parent)}
-    return Plugins(configurations, (*installed, *map(cnifiles.reachable, programs)), str(layout.cni_files), mounts)
-
-
-async def run(options: Options, world: World = MACHINE) -> int:
-    """Connect to the runtime and the API server, and run a kubelet until cancelled."""
-    enter(world)
-    config = Config.load(options.kubeconfig)
-    layout = Layout(options.root_dir)
-    _configure_node_view(options, layout)
-    if containerized.is_enabled():
-        try:
-            rootdir.share(Path(options.root_dir))
-        except OSError as error:
-            log.error("cannot share the root directory with the container engine: %s", error)
-            return 1
-    runtime, images = connect(
-        options.runtime_endpoint,
-        node_name=options.node_name,
-        root_dir=options.root_dir,
-        pod_cidr=options.pod_cidr,
-        image_dir=options.image_dir,
-        pod_infra_container_image=options.pod_infra_container_image,
-        log_limits=LogLimits(options.log_max_size, options.log_max_files),
-        cni=_cni_plugins(options, layout),
-    )
-    if options.runtime_endpoint.startswith("native"):
-        images = loopback_registry.around(images, options.machine_registries)
-    elif not containerized.is_enabled():  # a container does not see the machine's files
-        from minik8s.kubelet.images.hostfollower import HostFollower
-
-        images = HostFollower(images, options.runtime_endpoint)
-    async with Client(config, user_agent=f"kubelet/{BUILD}", http2=True) as client:
-        is_root = has_root() or containerized.is_enabled()
-        await Kubelet(options, client, runtime, images, root=is_root, secrets_in_memory=True).run()
-    return 0

@@ -50,7 +50,8 @@ class NodeSettings:
     features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
     limit_propagation: Callable[[Mount], Mount] = lambda mount: mount  # to what the runtime would accept
     grants_network_rights: bool = True  # the capabilities of a hostNetwork pod apply to the node's network
-    has_pod_network: bool = False  # the runtime gives an address to each pod that is not on the host network
+    #: Whether the runtime gives an address to each pod that is not on the host network, and can report it now.
+    knows_addresses: Callable[[], bool] = lambda: False
 
 
 def sandbox_config(pod: v1.Pod, node: NodeSettings, attempt: int) -> PodSandboxConfig:

@@ -132,7 +132,7 @@ class KubeRuntimeManager:
     def _sandbox_without_address(self, pod: v1.Pod) -> PodSandboxStatus | None:
         """Return the pod's sandbox if it is ready but detached, as after a kubelet was killed while creating it."""
         are_plain_processes = not self._node.features.mounts_volumes
-        if are_plain_processes or not self._node.has_pod_network or spec.is_host_network(pod):
+        if are_plain_processes or not self._node.knows_addresses() or spec.is_host_network(pod):
             return None
         sandbox = self._cache.pod(pod["metadata"]["uid"]).sandbox
         if sandbox is None or sandbox.state is not SandboxState.READY or sandbox.ips or migrations.is_exempt(sandbox):

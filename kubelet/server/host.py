@@ -48,11 +48,12 @@ class Host(Protocol):
     options: Options
     client: Client
     layout: Layout
-    cidr: str
     machine: MachineInfo
     prober: ProbeManager
     volumes: VolumeManager
 
+    @property
+    def cidr(self) -> str: ...
     @property
     def runtime(self) -> Runtime: ...
     @property

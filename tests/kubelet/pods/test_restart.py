@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kubelet import component
+from minik8s.kubelet import managers
 from tests.kubelet.conftest import Node
 
 pytestmark = pytest.mark.linux
@@ -38,7 +38,7 @@ async def test_containers_of_a_deleted_pod_get_two_seconds(node: Node) -> None:
 
 @pytest.mark.parametrize("has_pod_network", [True, False])
 async def test_ready_sandbox_without_an_address_is_replaced(node: Node, monkeypatch, has_pod_network: bool) -> None:
-    monkeypatch.setattr(component, "_has_pod_network", lambda endpoint: has_pod_network)
+    monkeypatch.setattr(managers, "_has_pod_network", lambda endpoint: has_pod_network)
     await node.start()
     await node.create("web")
     address = (await node.running("web"))["status"]["podIP"]
