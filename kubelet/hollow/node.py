@@ -38,6 +38,7 @@ from minik8s.kubelet.pods.reporter import StatusReporter
 from minik8s.kubelet.pods.worker import PodWorker
 from minik8s.kubelet.probes.results import ResultsManager
 from minik8s.kubelet.resize.resizer import Resizer
+from minik8s.util import retry
 from minik8s.util.backoff import Backoff
 from minik8s.util.retrylog import RetryLog
 
@@ -159,13 +160,8 @@ class HollowKubelet:
         async with self._shared.registering:
             await self._registration.register()
             retries = RetryLog(log, self._shared.client.config.server)
-            for delay in _RETRY.delays():
-                try:
-                    await self._sync_taint(self._state.node)
-                    return
-                except (ApiError, TransportError) as error:
-                    retries.failed(f"{self.name}: taint not updated", error)
-                    await asyncio.sleep(delay)
+            report = partial(retries.failed, f"{self.name}: taint not updated")
+            await retry.on_error(lambda: self._sync_taint(self._state.node), (ApiError, TransportError), report, _RETRY)
 
     async def _sync_taint(self, node: v1.Node) -> None:
         """Add or remove the hollow taint on a Node that was registered with the other ``--taint``."""

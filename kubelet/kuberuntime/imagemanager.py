@@ -26,6 +26,7 @@ from minik8s.kubelet.images import keyring, progress, pullrecords
 from minik8s.kubelet.images.pullrecords import PullRecords
 from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff
 from minik8s.util.formats import gostructs
+from minik8s.util.formats.duration import format_seconds
 from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
@@ -249,7 +250,7 @@ class ImageManager:
         record_event(
             "Normal",
             "Pulled",
-            f'Successfully pulled image "{name}" in {_seconds(took)} ({_seconds(waited)} including waiting). '
+            f'Successfully pulled image "{name}" in {format_seconds(took)} ({format_seconds(waited)} including waiting). '
             f"Image size: {image.size} bytes.",
         )
         return image
@@ -338,7 +339,3 @@ def _cause_of(error: BaseException | None) -> PullCause | None:
             return PullCause.NO_SPACE
         error = error.__cause__
     return None
-
-
-def _seconds(duration: float) -> str:
-    return f"{duration * 1000:.0f}ms" if duration < 1 else f"{duration:.3f}".rstrip("0").rstrip(".") + "s"

@@ -1,6 +1,5 @@
-"""Reads static pod manifests from a file, a directory or a URL."""
+"""Reads static pod manifests from a file or a directory."""
 
-import asyncio
 import logging
 import os
 import stat
@@ -8,13 +7,11 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from minik8s.kubelet import nodeview
-from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
 MAX_BYTES = 10 << 20  # upstream's limit for one manifest
-_SECONDS = 10.0
-_TOO_LONG = f"longer than {MAX_BYTES} bytes"
+TOO_LONG = f"longer than {MAX_BYTES} bytes"
 
 
 class Unreadable(Exception):
@@ -55,31 +52,5 @@ def _read(path: Path) -> bytes:
 
 def _bounded(text: bytes) -> bytes:
     if len(text) > MAX_BYTES:
-        raise Unreadable(_TOO_LONG)
+        raise Unreadable(TOO_LONG)
     return text
-
-
-async def from_url(url: str, headers: Iterable[tuple[str, str]]) -> bytes:
-    """Fetch a manifest. Raises Unreadable unless the response is a 200 with a non-empty body within the size limit."""
-    import httpx  # takes 60 ms, so only when --manifest-url is set
-
-    from minik8s.net import egress
-
-    text = bytearray()
-    try:
-        async with (
-            asyncio.timeout(_SECONDS),
-            egress.async_client(follow_redirects=True) as client,
-            client.stream("GET", url, headers=list(headers)) as response,
-        ):
-            if response.status_code != 200:
-                raise Unreadable(f"{response.status_code} {response.reason_phrase}")
-            async for part in response.aiter_bytes(1 << 16):
-                text += part
-                if len(text) > MAX_BYTES:
-                    raise Unreadable(_TOO_LONG)
-    except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
-        raise Unreadable(error_text(error)) from None
-    if not text:
-        raise Unreadable("zero-length data received")
-    return bytes(text)

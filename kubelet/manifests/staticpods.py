@@ -8,6 +8,7 @@ import asyncio
 import builtins
 import logging
 from collections.abc import Callable, Coroutine, Mapping
+from functools import partial
 from typing import Any
 
 from minik8s.apimachinery import meta, v1
@@ -19,6 +20,7 @@ from minik8s.kubelet.inotify import SETTLED, Watcher
 from minik8s.kubelet.manifests import sources
 from minik8s.kubelet.manifests.sources import Unreadable
 from minik8s.kubelet.options import Options
+from minik8s.util import retry
 
 log = logging.getLogger(__name__)
 
@@ -157,14 +159,17 @@ class StaticPods:
                 watcher.close()
 
     async def _follow_url(self) -> None:
+        from minik8s.kubelet.manifests import urlsource
+
         url = self._options.manifest_url
         previous = b""
-        while True:
-            try:
-                text = await sources.from_url(url, self._options.manifest_url_header)
-                if text != previous:
-                    self.set_manifests("http", {url: text})
-                    previous = text
-            except Unreadable as error:
-                log.error("manifests at %s: %s", url, error)
-            await asyncio.sleep(self._options.http_check_frequency)
+
+        async def read() -> None:
+            nonlocal previous
+            text = await urlsource.from_url(url, self._options.manifest_url_header)
+            if text != previous:
+                self.set_manifests("http", {url: text})
+                previous = text
+
+        report = partial(log.error, "manifests at %s: %s", url)
+        await retry.forever(read, Unreadable, report, self._options.http_check_frequency)

@@ -18,7 +18,7 @@ from minik8s.kubelet.node import status
 from minik8s.kubelet.node.machine import MachineInfo
 from minik8s.kubelet.node.state import NodeState
 from minik8s.kubelet.options import Options
-from minik8s.util import wait
+from minik8s.util import retry, wait
 from minik8s.util.backoff import Backoff
 from minik8s.util.errors import error_text
 from minik8s.util.retrylog import RetryLog
@@ -109,18 +109,18 @@ class NodeRegistration:
         ``on_adopt(node)`` is awaited before the status of an existing Node is reported.
         """
         self._version = await self._runtime.version()
-        delays = _RETRY.delays()
         retries = RetryLog(log, self._nodes.client.config.server)
-        while True:
-            try:
-                self._state.node = await self._register(on_adopt)
-                self.failure = ""
-                log.info("registered as node %s", self._options.node_name)
-                return self.node
-            except (ApiError, TransportError) as error:
-                self.failure = " ".join(error_text(error).split())
-                retries.failed("node not registered yet", error)
-                await asyncio.sleep(next(delays))
+
+        def report(error: Exception) -> None:
+            self.failure = " ".join(error_text(error).split())
+            retries.failed("node not registered yet", error)
+
+        self._state.node = await retry.on_error(
+            lambda: self._register(on_adopt), (ApiError, TransportError), report, _RETRY
+        )
+        self.failure = ""
+        log.info("registered as node %s", self._options.node_name)
+        return self.node
 
     async def _register(self, on_adopt: _OnAdopt | None) -> v1.Node:
         """Create the Node. If it exists, patch in our labels, annotations and status instead."""

@@ -11,7 +11,6 @@ from typing import Any
 
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.delegatedauth import DelegatingAuthenticator, DelegatingAuthorizer
-from minik8s.kubeclient.delegatedauth import User as User
 from minik8s.net.x509.certificate import CertificateError
 from minik8s.util.errors import error_text
 

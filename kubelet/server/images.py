@@ -3,7 +3,7 @@
 Like ``exec``, it needs access to this node's ``proxy`` subresource, which no node's credential has. A loaded archive
 leaves the file ``archives/ID`` in the image store. That is empty, or with ``keep=true`` a copy to pass on.
 A GET with the archive's ``size`` fails if it would not fit. An archive that is sent to ``ID.thin`` omits layers, which
-are added here. An earlier release refuses that name, where it would ignore a parameter and keep the archive thin.
+are added here.
 """
 
 import asyncio

@@ -1,7 +1,4 @@
-"""Handlers of ``/metrics``, ``/metrics/resource``, ``/metrics/cadvisor``, ``/metrics/probes`` and ``/stats/summary``.
-
-The metrics modules are imported on the first scrape: most nodes of a short-lived cluster are never scraped.
-"""
+"""Handlers of ``/metrics``, ``/metrics/resource``, ``/metrics/cadvisor``, ``/metrics/probes`` and ``/stats/summary``."""
 
 import asyncio
 import contextlib
@@ -19,7 +16,7 @@ from minik8s.api.volumes import claims_of
 from minik8s.kubelet.criapi import ContainerState, RuntimeServiceError
 from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.node import machine
-from minik8s.kubelet.stats import sample
+from minik8s.kubelet.stats import exposition, sample
 from minik8s.kubelet.stats.cadvisor import Collector
 from minik8s.kubelet.stats.exposition import kubelet_metrics, operation_metrics, volume_metrics
 from minik8s.kubelet.stats.filesystems import FsStatsCache
@@ -39,13 +36,11 @@ def resource_metrics(kubelet: "Host") -> Handler:
     """Return the handler of ``/metrics/resource``."""
 
     async def handler(request: Request) -> Response:
-        from minik8s.kubelet.stats.exposition import exposition, failure
-
         try:
-            text = exposition(await sample.read(kubelet), kubelet.cache.running())
+            text = exposition.exposition(await sample.read(kubelet), kubelet.cache.running())
         except RuntimeServiceError as error:
             log.warning("cannot read container stats: %s", error)
-            text = failure()
+            text = exposition.failure()
         return Response(text, media_type=_TEXT)
 
     return handler
@@ -72,8 +67,6 @@ def probe_metrics(kubelet: "Host") -> Handler:
     """Return the handler of ``/metrics/probes``."""
 
     async def handler(request: Request) -> Response:
-        from minik8s.kubelet.stats import exposition
-
         return Response(exposition.probe_metrics(kubelet.prober.metrics), media_type=_TEXT)
 
     return handler

@@ -165,6 +165,3 @@ class Encoder:
 
     def reset(self, stream: int, status: int) -> bytes:
         return self._frame(RST_STREAM, 0, struct.pack(">II", stream, status))
-
-    def go_away(self, last: int) -> bytes:
-        return self._frame(GOAWAY, 0, struct.pack(">II", last, 0))

@@ -16,8 +16,7 @@ from minik8s.kubelet.probes.metrics import BUCKETS, ProbeCounts
 from minik8s.kubelet.stats.cadvisor import collect
 from minik8s.kubelet.stats.filesystems import FsStats
 from minik8s.kubelet.stats.sample import Sample
-from minik8s.kubelet.stats.scrape import Family as Family
-from minik8s.kubelet.stats.scrape import Scrape
+from minik8s.kubelet.stats.scrape import Family, Scrape
 from minik8s.util.histogram import Histogram
 
 _CPU = "Cumulative cpu time consumed by the {} in core-seconds"

@@ -43,7 +43,7 @@ def _lacks_mount(path: Path, medium: str, *, may_mount: bool) -> bool:
     """Return whether the medium has yet to be mounted on the directory: it is new, or the machine has rebooted."""
     if not medium or mounting.is_mount(path):
         return False
-    # A tmpfs would hide the files of a volume that an earlier release kept on the disk.
+    # stored by <= 0.1.0: a tmpfs would hide the files of a volume that was kept on the disk
     return medium != "Memory" or (may_mount and not any(path.iterdir()))
 
 

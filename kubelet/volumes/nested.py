@@ -82,7 +82,7 @@ def _refuse_files_in_payloads(planned: list[Planned]) -> None:
         if outer is None or outer.backing is not Backing.PAYLOAD or outer.mount.volume or _is_directory(entry.mount):
             continue
         mount_point = Path(outer.mount.host_path).resolve() / entry.target.relative_to(outer.target)
-        if not (mount_point.is_file() and mount_point.resolve() == mount_point):
+        if not (mount_point.is_file() and mount_point.resolve() == mount_point):  # stored by <= 0.7.0
             raise NotADirectoryError(
                 f"{entry.target}: not a directory: Kubernetes cannot mount a file inside the ConfigMap, Secret or "
                 f"projected volume at {outer.target}: put both in one projected volume, or mount each file by subPath"

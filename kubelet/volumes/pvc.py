@@ -179,7 +179,7 @@ class ClaimVolumes:
             target = self._layout.volume(meta.uid(pod), "local-volume", meta.name(persistent_volume))
             if not (is_held or mounting.is_mounted(target)):
                 self._bind(path, target, restrictions)
-            if mounting.is_mounted(target):  # a pod that an earlier release has started keeps what it has
+            if mounting.is_mounted(target):  # stored by <= 0.7.0: its running pods keep what they have
                 return Source(target, readonly, origin=path)
         return Source(path, readonly)
 

@@ -8,6 +8,7 @@ Most nodes have no plugin, so all of these are imported on first use. Until then
 
 import socket
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import v1
@@ -47,16 +48,16 @@ class DevicePlugins:
     async def run(self, runtime: RuntimeService, claims: DRAManager, cpus: "CPUManager | None") -> None:
         """Serve both sockets until cancelled."""
 
-        async def registration(listener: socket.socket) -> None:
+        async def serve(listener: socket.socket, *, is_registration: bool) -> None:
             from minik8s.kubelet.cm.devices import services
 
-            await services.Registration(self.manager(), self._layout.device_plugins, runtime).serve(listener)
+            if is_registration:
+                await services.Registration(self.manager(), self._layout.device_plugins, runtime).serve(listener)
+            else:
+                await services.PodResourcesLister(self.manager(), self._workers, claims, cpus).serve(listener)
 
-        async def pod_resources(listener: socket.socket) -> None:
-            from minik8s.kubelet.cm.devices import services
-
-            await services.PodResourcesLister(self.manager(), self._workers, claims, cpus).serve(listener)
-
+        registration = partial(serve, is_registration=True)
+        pod_resources = partial(serve, is_registration=False)
         for path in self._layout.device_plugins.glob("*"):
             if path.is_socket():
                 path.unlink(missing_ok=True)  # this tells a plugin to register again

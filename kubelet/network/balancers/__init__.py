@@ -16,6 +16,7 @@ from minik8s.apimachinery import v1
 from minik8s.apimachinery.addresses import address
 from minik8s.kubeclient import Informer
 from minik8s.kubelet.criapi import PodSandbox, PodSandboxStatus, RuntimeServiceError, SandboxState
+from minik8s.kubelet.network.balancers import rules
 from minik8s.net.hostaddress import is_loopback_balancer
 from minik8s.util import wait
 
@@ -104,8 +105,6 @@ class LoopbackBalancers:
         self._is_stale = False
         with self._retried("the node"):
             if balancers:
-                from minik8s.kubelet.network.balancers import rules
-
                 rules.write_in_node(balancers)
         with self._retried("the pods"):
             for sandbox in await self._runtime.list_pod_sandbox():
@@ -115,8 +114,6 @@ class LoopbackBalancers:
 
     async def _write(self, sandbox: str, *, is_new: bool) -> None:
         """Give a sandbox the current rules, if it has a network of its own."""
-        from minik8s.kubelet.network.balancers import rules
-
         with self._retried(f"sandbox {sandbox[:12]}"):
             if ips := (await self._runtime.pod_sandbox_status(sandbox)).ips:
                 targets = {

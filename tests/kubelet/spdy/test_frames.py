@@ -3,7 +3,7 @@ import zlib
 import pytest
 
 from minik8s.kubelet.spdy import frames
-from minik8s.kubelet.spdy.frames import Control, Data, Decoder, Encoder, SpdyError
+from minik8s.kubelet.spdy.frames import GOAWAY, Control, Data, Decoder, Encoder, SpdyError
 
 
 def test_compression_dictionary_matches_the_spdy_specification() -> None:
@@ -21,7 +21,7 @@ def test_frames_round_trip_in_arbitrary_chunks() -> None:
             encoder.data(1, b"", fin=True),
             encoder.ping(7),
             encoder.reset(3, 5),
-            encoder.go_away(3),
+            encoder._frame(GOAWAY, 0, bytes([0, 0, 0, 3, 0, 0, 0, 0])),
         )
     )
     for step in (1, 7, len(wire)):
