@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from minik8s.apimachinery import v1
 from minik8s.kubelet import containerized, nodeview
 from minik8s.kubelet.cm.cpus.manager import CPUManager
 from minik8s.kubelet.cm.dra.manager import DRAManager
@@ -52,7 +53,7 @@ def eviction_manager(
     images: ImageService,
     cache: PLEG,
     layout: Layout,
-    is_static: Callable[[str], bool],
+    is_static: Callable[[v1.Pod], bool],
     status_manager: StatusManager,
     state: NodeState,
     record_event: RecordNodeEvent,

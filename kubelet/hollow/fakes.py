@@ -2,10 +2,10 @@
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject
-from minik8s.kubelet.criapi import Device, Mount
+from minik8s.kubelet.criapi import ContainerStatus, Device, Mount
 from minik8s.kubelet.kuberuntime.hooks import HandlerRunner
 from minik8s.kubelet.probes.handlers import ProbeResult
-from minik8s.kubelet.probes.manager import ProbeManager, ProbeWorker
+from minik8s.kubelet.probes.manager import ProbeKey, ProbeManager, ProbeWorker
 from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.volumes import payload
 from minik8s.kubelet.volumes.manager import VolumeFailure
@@ -97,3 +97,13 @@ class FakeHooks(HandlerRunner):
         """Run one hook of a container in pod ``uid``."""
         if "exec" not in handler and "httpGet" not in handler:
             await super().run(handler, uid, container, container_id)
+
+
+class InstantProber(FakeProber):
+    """Lets each probe succeed as soon as its container runs, for ``--probe-delays=false``."""
+
+    def _start_worker(self, key: ProbeKey, pod: v1.Pod, container: v1.Container, status: ContainerStatus) -> None:
+        _, _, kind = key
+        eager = container.copy()
+        eager[kind.field] = {**container[kind.field], "initialDelaySeconds": 0, "successThreshold": 1}
+        super()._start_worker(key, pod, eager, status)

@@ -17,7 +17,6 @@ from minik8s.kubelet import admission
 from minik8s.kubelet.container.dns import ClusterDns
 from minik8s.kubelet.cri.hollow import runtime
 from minik8s.kubelet.hollow import adoption, fakes, identity
-from minik8s.kubelet.hollow.prober import InstantProber
 from minik8s.kubelet.hollow.shared import NodePods, Shared
 from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
@@ -78,7 +77,7 @@ class HollowKubelet:
         self.workers = PodWorkers(shared.statuses, self._record_event)
         self.runtime = runtime.HollowRuntime(shared.behavior, self._pod)
         self.cache = PLEG(self.runtime, shared.layout, options.node_ips, self.workers.wake)
-        prober = fakes.FakeProber if shared.options.probe_delays else InstantProber
+        prober = fakes.FakeProber if shared.options.probe_delays else fakes.InstantProber
         self._prober = prober(self.runtime, ResultsManager(self.workers.wake), lambda *event: None)
         self._lease = NodeLease(
             shared.client,

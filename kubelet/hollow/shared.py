@@ -1,6 +1,7 @@
 """What the hollow nodes of one process share: connections, informers, the status queue and the event limit."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable, Coroutine
 from typing import Any
 
@@ -10,17 +11,36 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Informer
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler
 from minik8s.kubeclient.sharing import share_equal_parts
-from minik8s.kubelet.hollow.events import EventLimiter
 from minik8s.kubelet.hollow.options import Options
 from minik8s.kubelet.layout import PUBLIC_ROOT, Layout
 from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.status.manager import StatusManager
+from minik8s.util.tokenbucket import TokenBucket
+from minik8s.util.world import current_world
 
 #: Concurrent registrations and status updates. Together they leave half of the client's connections to the leases.
 _REGISTRATIONS = 16
 _STATUS_WORKERS = 16
 _MAX_TEMPLATES = 4096
 _IDENTITY = ("name", "namespace", "uid", "resourceVersion")
+
+_BURST = 300.0
+
+
+class EventLimiter:
+    """A token bucket for each event type, so that Normal events do not crowd out warnings. ``qps`` 0 allows all.
+
+    It limits all hollow nodes in a process. A pod's start causes three events and one status update, so unlimited
+    events would be most of the control plane's work.
+    """
+
+    def __init__(self, qps: float) -> None:
+        self._qps = qps
+        self._buckets: dict[str, TokenBucket] = defaultdict(lambda: TokenBucket(_BURST, qps))
+
+    def allows(self, type_: str) -> bool:
+        """Take a token for an event, and return whether there was one."""
+        return not self._qps or self._buckets[type_].take(current_world().monotonic())
 
 
 class NodePods:

@@ -9,7 +9,7 @@ import logging
 import os
 import posixpath
 import stat
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -21,7 +21,6 @@ from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet.container import spec
-from minik8s.kubelet.container.expansion import expand, referenced
 from minik8s.kubelet.container.failures import ContainerFailure, config_error
 from minik8s.kubelet.container.mounts import is_recursive_read_only, propagation
 from minik8s.kubelet.container.security import fs_group
@@ -44,7 +43,7 @@ from minik8s.kubelet.volumes import (
     subpath,
 )
 from minik8s.kubelet.volumes.nested import Backing, Planned
-from minik8s.kubelet.volumes.ownership import has_one_id, may_assign
+from minik8s.kubelet.volumes.ownership import has_one_id, may_assign, write_payload
 from minik8s.kubelet.volumes.payload import DEFAULT_MODE, VolumeError
 from minik8s.kubelet.volumes.pvc import ClaimError, ClaimVolumes, NodeAffinityError
 from minik8s.kubelet.volumes.tokens import TokenManager
@@ -202,7 +201,9 @@ class VolumeManager:
             kind = volume["hostPath"].get("type") or ""
             with on_host():
                 path = self.claims.host.place(volume["hostPath"]["path"], kind)
-                if kind or not _has_sub_path(pod, volume["name"]):  # else a container that mounts all of it creates it
+                if kind or not subpath.is_used(
+                    pod, volume["name"]
+                ):  # else a container that mounts all of it creates it
                     hostpath.prepare(path, kind)
         elif "emptyDir" in volume:
             source = volume["emptyDir"] or {}
@@ -233,7 +234,7 @@ class VolumeManager:
 
     def _write(self, pod: v1.Pod, volume: ReadOnlyObject, files: dict[str, atomic.File]) -> None:
         if "configMap" in volume or not self._withholds_secrets:
-            _write_payload(self.path(pod, volume), files, fs_group(pod))
+            write_payload(self.path(pod, volume), files, fs_group(pod))
 
     def path(self, pod: v1.Pod, volume: ReadOnlyObject) -> Path:
         uid = pod["metadata"]["uid"]
@@ -315,7 +316,7 @@ class VolumeManager:
         Raises ContainerFailure for a subPath that escapes its volume.
         """
         volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
-        self._require_roots_of_sub_paths(container, volumes)
+        subpath.require_host_paths(self.claims.host, container, volumes)
         planned = []
         implicit = []
         for mount in container.get("volumeMounts") or []:
@@ -324,7 +325,7 @@ class VolumeManager:
                 raise config_error(
                     f'cannot find volume "{mount["name"]}" to mount into container "{container["name"]}"'
                 )
-            sub_path = _sub_path(mount, environment)
+            sub_path = subpath.of_mount(mount, environment)
             recursive = is_recursive_read_only(mount, supported=recursive_supported)
             resolved = self._mount(pod, container, volume, mount, sub_path, recursive=recursive)
             planned.append(
@@ -379,16 +380,6 @@ class VolumeManager:
         if self._root and propagation(mount) == "BIDIRECTIONAL" and Path(source).is_relative_to(self._layout.root):
             mounting.share(Path(source))  # a driver in a pod mounts volumes for other pods
         return Mount(target, source, readonly, propagation(mount), within, recursive_read_only=recursive)
-
-    def _require_roots_of_sub_paths(self, container: v1.Container, volumes: Mapping[str, ReadOnlyObject]) -> None:
-        """Raise ContainerFailure for a subPath of a missing hostPath that has no type. Upstream does not create it."""
-        for mount in filter(_names_sub_path, container.get("volumeMounts") or ()):
-            source = volumes.get(mount["name"], {}).get("hostPath")
-            if source and not source.get("type") and not os.path.lexists(self.claims.host.find(source["path"])):
-                raise config_error(
-                    f"stat {source['path']}: no such file or directory: a subPath needs its hostPath to exist: "
-                    f'create it, or give the volume "{mount["name"]}" the type DirectoryOrCreate'
-                )
 
     def _restore_host_path(self, source: ReadOnlyObject) -> None:
         """Create a hostPath again that was removed under the running pod, as containerd does for a new container."""
@@ -472,27 +463,6 @@ class VolumeManager:
         return min((seconds for seconds in due if seconds is not None), default=None)
 
 
-def _names_sub_path(mount: v1.VolumeMount) -> bool:
-    return bool(mount.get("subPath") or mount.get("subPathExpr"))
-
-
-def _has_sub_path(pod: v1.Pod, volume: str) -> bool:
-    mounts = (mount for container in spec.every_container(pod) for mount in container.get("volumeMounts") or ())
-    return any(mount["name"] == volume and _names_sub_path(mount) for mount in mounts)
-
-
-def _sub_path(mount: v1.VolumeMount, environment: dict[str, str]) -> str:
-    """Return a mount's subPath.
-
-    Raises ContainerFailure if its expression names an unset or empty variable, which would give the container a
-    directory that is not its own.
-    """
-    expression = mount.get("subPathExpr") or ""
-    if missing := sorted(name for name in referenced(expression) if not environment.get(name)):
-        raise config_error(f"missing value for {', '.join(missing)}")
-    return mount.get("subPath") or expand(expression, environment)
-
-
 @contextmanager
 def _as_failure_of(volume: str) -> Iterator[None]:
     """Turn the errors of the volume plugins into the VolumeFailure of the volume with this name."""
@@ -506,25 +476,6 @@ def _as_failure_of(volume: str) -> Iterator[None]:
         raise VolumeFailure(volume, str(error)) from None
     except OSError as error:
         raise VolumeFailure(volume, ": ".join(map(str, filter(None, (error.strerror, error.filename))))) from None
-
-
-def _write_payload(path: Path, files: dict[str, atomic.File], group: int | None) -> None:
-    """Write a volume's files with the pod's fsGroup ``group``, or with modes that stand in for it."""
-    if has_one_id():  # the container owns the files, and ssh and PostgreSQL refuse an own key that others may read
-        atomic.write(path, {name: replace(file, mode=file.mode | 0o400, user=None) for name, file in files.items()})
-    elif group is None or may_assign(group, "gid"):
-        atomic.write(path, {name: _readable_by_owner(file) for name, file in files.items()}, group=group)
-    else:
-        atomic.write(path, {name: _readable_by_all(file) for name, file in files.items()})
-
-
-def _readable_by_owner(file: atomic.File) -> atomic.File:
-    return file if file.user is None or may_assign(file.user, "uid") else _readable_by_all(file)
-
-
-def _readable_by_all(file: atomic.File) -> atomic.File:
-    """Stand in for an owner or group that the kubelet cannot assign. The pods' directory keeps other users out."""
-    return replace(file, mode=file.mode | 0o444, user=None)
 
 
 def _payload_plugin(volume: ReadOnlyObject) -> str:

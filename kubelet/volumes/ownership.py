@@ -5,6 +5,7 @@ import contextlib
 import logging
 import os
 import stat
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Literal
@@ -12,6 +13,7 @@ from typing import Literal
 from minik8s.apimachinery import v1
 from minik8s.kubelet.containerized import on_host
 from minik8s.kubelet.cri.shim import paths
+from minik8s.kubelet.volumes import atomic
 from minik8s.kubelet.volumes.payload import VolumeError
 from minik8s.util.host import system
 
@@ -122,3 +124,22 @@ def _set_group_and_mode(file: int | str, group: int, mode: int) -> None:
     finally:
         if info.st_gid != group or info.st_mode & mode != mode:  # chown clears a program's setuid and setgid bits
             os.chmod(file, stat.S_IMODE(info.st_mode) | mode)
+
+
+def write_payload(path: Path, files: dict[str, atomic.File], group: int | None) -> None:
+    """Write a volume's files with the pod's fsGroup ``group``, or with modes that stand in for it."""
+    if has_one_id():  # the container owns the files, and ssh and PostgreSQL refuse an own key that others may read
+        atomic.write(path, {name: replace(file, mode=file.mode | 0o400, user=None) for name, file in files.items()})
+    elif group is None or may_assign(group, "gid"):
+        atomic.write(path, {name: _readable_by_owner(file) for name, file in files.items()}, group=group)
+    else:
+        atomic.write(path, {name: _readable_by_all(file) for name, file in files.items()})
+
+
+def _readable_by_owner(file: atomic.File) -> atomic.File:
+    return file if file.user is None or may_assign(file.user, "uid") else _readable_by_all(file)
+
+
+def _readable_by_all(file: atomic.File) -> atomic.File:
+    """Stand in for an owner or group that the kubelet cannot assign. The pods' directory keeps other users out."""
+    return replace(file, mode=file.mode | 0o444, user=None)

@@ -6,6 +6,7 @@ Inline CSI and NFS volumes, which have no claim, are mounted here too.
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Protocol
 
 from minik8s.api import volumes
 from minik8s.apimachinery import meta, v1
@@ -20,7 +21,6 @@ from minik8s.kubelet.volumes import hostpath, mounting, mountoptions, nfs, owner
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.local import LocalVolumes
 from minik8s.kubelet.volumes.payload import VolumeError
-from minik8s.kubelet.volumes.plugin import VolumePlugin
 from minik8s.kubelet.volumes.volumestate import held_by_sandbox
 from minik8s.util.errors import error_text
 from minik8s.util.strconv import parse_int64
@@ -50,6 +50,30 @@ class Source:
     readonly: bool
     group: int | None = None
     origin: Path | None = None
+
+
+class VolumePlugin(Protocol):
+    """Mounts the volumes of external drivers. :class:`kubelet.volumes.csi.plugin.CSIPlugin` documents the methods."""
+
+    async def set_up(
+        self,
+        pod: v1.Pod,
+        volume: ReadOnlyObject,
+        persistent_volume: Object | None = None,
+        *,
+        claim: str = "",
+        readonly: bool = False,
+    ) -> Path: ...
+
+    async def refresh(self, pod: v1.Pod, volume: ReadOnlyObject) -> None: ...
+
+    def next_refresh_in(self, uid: str) -> float | None: ...
+
+    async def tear_down(self, uid: str) -> None: ...
+
+    async def unstage(self) -> bool: ...
+
+    async def close(self) -> None: ...
 
 
 class ClaimVolumes:
