@@ -22,3 +22,12 @@ def test_a_full_node_rejects_a_new_pod_and_one_that_it_ran_before(state):
     dispatcher = PodDispatcher(workers, Mock(), Mock(return_value=worker), admit, Mock(), Mock(), admit)
     dispatcher.follow(Mock(list=lambda: [pod]))
     assert worker.reject.called == (state in ("new", "running"))
+
+
+def test_pods_that_have_started_are_admitted_before_older_ones_that_have_not():
+    waiting = {"metadata": {"uid": "1", "creationTimestamp": "2026-01-01T00:00:00Z"}}
+    running = {"metadata": {"uid": "2", "creationTimestamp": "2026-01-02T00:00:00Z"}, "status": {"startTime": "now"}}
+    make_worker = Mock(return_value=Mock(sandbox=None))
+    dispatcher = PodDispatcher(Mock(), Mock(), make_worker, Mock(return_value=None), Mock(), Mock())
+    dispatcher.follow(Mock(list=lambda: [waiting, running]))
+    assert [call.args[0] for call in make_worker.call_args_list] == [running, waiting]

@@ -10,15 +10,16 @@ pytestmark = pytest.mark.linux
 
 async def test_only_a_running_pod_that_no_longer_fits_fails(node: Node) -> None:
     nodes = node.api.resource("v1", "nodes")
-    half = {"resources": {"requests": {"example.com/slot": "1"}, "limits": {"example.com/slot": "1"}}}
+    slot = {"example.com/slot": "1"}
+    whole = {"resources": {"requests": slot, "limits": slot}}
     await node.start("--node-labels=disk=ssd")
-    await nodes.patch(node.name, {"status": {"capacity": {"example.com/slot": "1"}}}, subresource="status")
-    await node.create("fits", half)
+    await nodes.patch(node.name, {"status": {"capacity": slot, "allocatable": slot}}, subresource="status")
+    await node.create("fits", whole)
     await node.create("picky", nodeSelector={"disk": "ssd"})
     before = await node.running("fits")
     await node.running("picky")
     await node.kill()
-    await node.create("a-newcomer", half)
+    await node.create("a-newcomer", whole)
     await node.start("--node-labels=disk=hdd")
     for name, reason in (("picky", "NodeAffinity"), ("a-newcomer", "OutOfexample.com/slot")):
         failed = await node.pod(name, "failed", lambda pod: pod["status"]["phase"] == "Failed")
