@@ -15,7 +15,8 @@ import orjson
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
-from minik8s.kubeclient.config.kubeconfig import Config, ConfigError
+from minik8s.kubeclient.config.kubeconfig import Config
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.net.tls import servercerts, truststore
 from minik8s.net.x509.verify import Pool
 from minik8s.util.backoff import Backoff

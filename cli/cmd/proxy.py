@@ -21,7 +21,7 @@ from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.componentbase.serving import asgi
 from minik8s.componentbase.serving.connection import allow_status
-from minik8s.kubeclient.config.kubeconfig import ConfigError
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.kubeclient.transport.http import route
 from minik8s.kubeclient.transport.wire import CONNECT_TIMEOUT, TransportError
 from minik8s.net import httpstream, keepalive, relay

@@ -28,7 +28,7 @@ from minik8s.cli.util.session import Session
 from minik8s.diagnosis import diagnose, survey
 from minik8s.diagnosis.topology import read_topology
 from minik8s.kubeclient import streams
-from minik8s.kubeclient.config.kubeconfig import ConfigError
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.util.errors import error_text

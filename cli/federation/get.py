@@ -17,7 +17,7 @@ from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.cli.util.terminal import escaped
-from minik8s.kubeclient.config.kubeconfig import ConfigError
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.kubeclient.federation import GROUP, load_member_config, members
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.transport.wire import TransportError

@@ -12,7 +12,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.clone import COMPOSE
 from minik8s.cluster.state.home import Home, clusters
-from minik8s.kubeclient.config.kubeconfig import Config, ConfigError
+from minik8s.kubeclient.config.kubeconfig import Config
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.util.host import roots
 
 #: The global flags that select an API server, and those that select a user of it.

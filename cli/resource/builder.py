@@ -4,7 +4,7 @@ cli-runtime.
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.flaggroups import (
@@ -271,7 +271,7 @@ async def _listed(session: Session, options: GlobalOptions, types: list[ApiResou
 
 
 async def list_all(
-    session: Session, options: GlobalOptions, resource: ApiResource, namespace: str | None, **selectors: str
+    session: Session, options: GlobalOptions, resource: ApiResource, namespace: str | None, **selectors: Any
 ) -> Object:
     """List a resource in pages of ``--chunk-size`` and return them as one List."""
     client = resource.at(session.client)

@@ -11,8 +11,8 @@ from urllib.parse import urlencode
 from minik8s.apimachinery.release import VERSION
 from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import CliError
-from minik8s.kubeclient.config.kubeconfig import Config, ConfigError, server_url
-from minik8s.kubeclient.config.kubeconfigfile import InvalidConfig
+from minik8s.kubeclient.config.kubeconfig import Config, server_url
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError, InvalidConfig
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.transport.wire import Response
 

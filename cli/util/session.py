@@ -24,8 +24,8 @@ from minik8s.cli.util.restmapper import RESTMapper
 from minik8s.cli.util.warnings import print_warnings
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import target
-from minik8s.kubeclient.config.kubeconfig import ConfigError, NoKubeconfig
-from minik8s.kubeclient.config.kubeconfigfile import MalformedConfig
+from minik8s.kubeclient.config.kubeconfig import NoKubeconfig
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError, MalformedConfig
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.util.errors import error_text

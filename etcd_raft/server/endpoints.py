@@ -22,7 +22,8 @@ from minik8s.etcd_raft.server.member import Member
 from minik8s.etcd_raft.server.timeline import timed
 from minik8s.etcd_raft.server.watch import Duplex, WatchService
 from minik8s.etcd_raft.tlsinfo import server_context
-from minik8s.net.grpc.server import PROTOCOLS, Server, Streaming, Unary
+from minik8s.net.grpc.calls import Streaming, Unary
+from minik8s.net.grpc.server import PROTOCOLS, Server
 from minik8s.net.grpc.status import Code, RpcError
 
 log = logging.getLogger(__name__)

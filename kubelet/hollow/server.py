@@ -16,7 +16,6 @@ from starlette.routing import Route
 
 from minik8s.api import hollow
 from minik8s.apimachinery import meta
-from minik8s.componentbase.serving.connection import listen
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.kubelet.cri.hollow.runtime import NO_PROCESS
 from minik8s.kubelet.hollow.node import HollowKubelet
@@ -27,6 +26,7 @@ from minik8s.kubelet.server.logs import BadOptions, LogOptions
 from minik8s.kubelet.server.lookup import not_found
 from minik8s.kubelet.stats.exposition import cadvisor, exposition, kubelet_metrics
 from minik8s.kubelet.stats.sample import NodeUsage, Sample
+from minik8s.net.listeners import listen
 from minik8s.util.world import current_world
 
 _METRICS = "text/plain; version=0.0.4; charset=utf-8"

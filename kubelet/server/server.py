@@ -19,7 +19,6 @@ from starlette.routing import Route
 from minik8s.apimachinery import v1
 from minik8s.componentbase import liveness
 from minik8s.componentbase.health import HealthServer
-from minik8s.componentbase.serving.connection import listen
 from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.kubelet.container.spec import container_statuses
 from minik8s.kubelet.criapi import ContainerState
@@ -31,6 +30,7 @@ from minik8s.kubelet.server.logs import BadOptions, LogOptions
 from minik8s.kubelet.server.logs import read as read_log
 from minik8s.kubelet.server.lookup import RequestError, find, not_found, running_container
 from minik8s.net import relay
+from minik8s.net.listeners import listen
 from minik8s.net.tls.tlsfiles import key_pair
 from minik8s.util.world import current_world
 

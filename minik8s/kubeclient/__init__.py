@@ -9,7 +9,8 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from minik8s.kubeclient.config.kubeconfig import Config, ConfigError
+    from minik8s.kubeclient.config.kubeconfig import Config
+    from minik8s.kubeclient.config.kubeconfigfile import ConfigError
     from minik8s.kubeclient.controller import Controller
     from minik8s.kubeclient.events import EventRecorder
     from minik8s.kubeclient.informer import Informer, InformerFactory
@@ -23,7 +24,7 @@ _EXPORTS = {
     "ApiError": "rest",
     "Client": "rest",
     "Config": "config.kubeconfig",
-    "ConfigError": "config.kubeconfig",
+    "ConfigError": "config.kubeconfigfile",
     "Controller": "controller",
     "EventRecorder": "events",
     "Informer": "informer",

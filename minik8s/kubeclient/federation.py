@@ -8,7 +8,8 @@ import base64
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
-from minik8s.kubeclient.config.kubeconfig import Config, ConfigError, server_url
+from minik8s.kubeclient.config.kubeconfig import Config, server_url
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.kubeclient.rest import ApiError, Client
 
 GROUP = "federation.minik8s.io"

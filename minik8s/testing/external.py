@@ -9,7 +9,7 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import write
-from minik8s.kubeclient.config.kubeconfig import merged
+from minik8s.kubeclient.config.kubeconfigfile import merged
 
 #: In a pytest run that has replaced ``$KUBECONFIG``, the files that the developer's clients would read.
 ORIGINAL_KUBECONFIG = "MK8S_ORIGINAL_KUBECONFIG"

@@ -16,7 +16,8 @@ from minik8s.apiserver.encoding.pieces import Pieces
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 from minik8s.apiserver.serving import server
-from minik8s.componentbase.serving.connection import MAX_HEAD_BYTES, listen
+from minik8s.componentbase.serving.connection import MAX_HEAD_BYTES
+from minik8s.net.listeners import listen
 from tests.waiting import eventually_async
 
 GET = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"

@@ -21,7 +21,8 @@ from minik8s.kubelet.container import spec
 from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.plugins.handler import PluginError, PluginInfo
 from minik8s.kubelet.pods.podworkers import PodWorkers
-from minik8s.net.grpc.server import Server, ServerConnection, ServerStream, Unary
+from minik8s.net.grpc.calls import ServerStream, Unary
+from minik8s.net.grpc.server import Server, ServerConnection
 from minik8s.net.grpc.status import Code, RpcError
 
 log = logging.getLogger(__name__)

@@ -25,7 +25,8 @@ from minik8s.kubelet.server import streams
 from minik8s.kubelet.server.criserver import messages
 from minik8s.kubelet.server.criserver.streaming import StreamingServer
 from minik8s.kubelet.streaming.remotecommand import StreamOptions
-from minik8s.net.grpc.server import Server, ServerConnection, ServerStream, Unary
+from minik8s.net.grpc.calls import ServerStream, Unary
+from minik8s.net.grpc.server import Server, ServerConnection
 from minik8s.net.grpc.status import Code, RpcError
 from minik8s.util.host import du
 

@@ -13,11 +13,11 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from minik8s.componentbase.serving.connection import listen
 from minik8s.kubelet.server import connection
 from minik8s.kubelet.server.lookup import RequestError
 from minik8s.kubelet.server.streams import Handler
 from minik8s.net.grpc.status import Code, RpcError
+from minik8s.net.listeners import listen
 
 _TOKEN_SECONDS = 60.0
 _MAX_PENDING = 1000

@@ -11,7 +11,7 @@ import socket
 import sys
 from collections.abc import Callable
 
-from minik8s.componentbase.serving.connection import listen
+from minik8s.net.listeners import listen
 from minik8s.util.host import system
 from minik8s.util.linux import syscalls
 

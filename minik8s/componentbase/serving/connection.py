@@ -17,8 +17,6 @@ from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol
 from minik8s.componentbase.serving import tls
 from minik8s.net import relay
 from minik8s.net.httprequest import escape_non_ascii
-from minik8s.net.listeners import handed_over as handed_over
-from minik8s.net.listeners import listen as listen
 
 #: How much a client may send after an upgrade request, before the response.
 _MAX_EARLY_BYTES = 1 << 20

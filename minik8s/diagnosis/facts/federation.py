@@ -12,7 +12,7 @@ from minik8s.diagnosis.facts.store import Facts
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import Reader
 from minik8s.kubeclient import federation
-from minik8s.kubeclient.config.kubeconfig import ConfigError
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.kubeclient.rest import Client
 
 _MEMBER_TIMEOUT = 10.0

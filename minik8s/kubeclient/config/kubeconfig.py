@@ -11,9 +11,7 @@ from itertools import product
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
-from minik8s.kubeclient.config.kubeconfigfile import ConfigError as ConfigError
-from minik8s.kubeclient.config.kubeconfigfile import InvalidConfig
-from minik8s.kubeclient.config.kubeconfigfile import merged as merged
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError, InvalidConfig, merged
 from minik8s.net.tls.tlsfiles import TlsFiles
 from minik8s.util.formats import reader
 from minik8s.util.host import system

@@ -9,10 +9,7 @@ import ssl
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from minik8s.net.grpc.calls import CallConnection
-from minik8s.net.grpc.calls import ServerStream as ServerStream
-from minik8s.net.grpc.calls import Streaming as Streaming
-from minik8s.net.grpc.calls import Unary as Unary
+from minik8s.net.grpc.calls import CallConnection, ServerStream, Streaming, Unary
 from minik8s.net.grpc.requests import RequestHead
 from minik8s.net.grpc.status import Code, RpcError
 from minik8s.net.http2 import frames

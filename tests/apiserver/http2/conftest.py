@@ -10,7 +10,7 @@ import pytest
 from minik8s.apiserver.encoding.pieces import Pieces
 from minik8s.apiserver.http2.connection import Http2Settings
 from minik8s.apiserver.serving import server
-from minik8s.componentbase.serving.connection import listen
+from minik8s.net.listeners import listen
 from tests.apiserver.harness import Pki
 from tests.apiserver.http2.peer import Peer, RawPeer, client_context, connected
 

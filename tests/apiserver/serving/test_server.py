@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from minik8s.apiserver.serving import server
-from minik8s.componentbase.serving.connection import listen
+from minik8s.net.listeners import listen
 from tests.apiserver.harness import Pki
 from tests.waiting import stretched
 

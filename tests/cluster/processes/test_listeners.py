@@ -11,7 +11,7 @@ HEIR = """
 import os, socket, sys
 from minik8s.cluster.processes import listeners
 listeners.hand_over("minik8s.apiserver", "", int(sys.argv[1]))
-from minik8s.componentbase.serving.connection import handed_over
+from minik8s.net.listeners import handed_over
 for heritage in handed_over():
     print(heritage.getsockname()[1])
     heritage.close()

@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from minik8s.kubeclient.config.kubeconfig import Config, ConfigError
+from minik8s.kubeclient.config.kubeconfig import Config
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 
 #: Records its request, and returns a token made of its argument and a variable.
 _PROGRAM = """#!/bin/sh

@@ -7,7 +7,8 @@ import pytest
 import yaml
 
 from minik8s.kubeclient import Client
-from minik8s.kubeclient.config.kubeconfig import Config, ConfigError
+from minik8s.kubeclient.config.kubeconfig import Config
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 
 
 def kubeconfig(folder: Path, *, cluster: Any = None, user: Any = None, name: str = "config") -> str:

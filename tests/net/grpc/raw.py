@@ -6,8 +6,9 @@ from typing import Any
 
 import hpack
 
+from minik8s.net.grpc.calls import ServerStream, Streaming, Unary
 from minik8s.net.grpc.messages import PREFIX, MessageReader, prefixed
-from minik8s.net.grpc.server import Server, ServerConnection, ServerStream, Streaming, Unary
+from minik8s.net.grpc.server import Server, ServerConnection
 from minik8s.net.grpc.status import Code, RpcError
 from minik8s.net.http2 import frames
 from minik8s.net.http2.frames import Frame, FrameReader
