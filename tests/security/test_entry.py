@@ -157,7 +157,7 @@ def test_passwd_entry_with_a_numeric_name_cannot_map_the_user_to_root(tmp_path: 
     (tmp_path / "etc/passwd").write_text("1234:x:0:0:root:/root:/bin/sh\n")
     (tmp_path / "etc/group").write_text("1234:x:0:\n")
     for user, ids in (("1234", (1234, 0)), ("1234:1234", (1234, 1234))):
-        assert identity.resolve(user, -1, [], strict=False, root=str(tmp_path))[:2] == ids
+        assert identity.resolve(user, None, [], strict=False, root=str(tmp_path))[:2] == ids
 
 
 async def test_an_exec_has_the_ids_that_its_container_started_with(node: Node, tmp_path: Path) -> None:
@@ -194,7 +194,7 @@ def test_strict_supplemental_groups_policy_ignores_image_groups(tmp_path: Path) 
     (tmp_path / "etc/passwd").write_text("daemon:x:1:1::/:/bin/sh\n")
     (tmp_path / "etc/group").write_text("daemon:x:1:\ndisk:x:6:daemon\n")
     for strict, groups in ((False, [1, 6, 77]), (True, [1, 77])):
-        assert identity.resolve("daemon", -1, [77], strict=strict, root=str(tmp_path)) == (1, 1, groups, "/")
+        assert identity.resolve("daemon", None, [77], strict=strict, root=str(tmp_path)) == (1, 1, groups, "/")
 
 
 @pytest.mark.parametrize(

@@ -15,9 +15,9 @@ from pathlib import Path
 
 from minik8s.kubelet.cri.native import cpusets, devices, hugetlb
 from minik8s.kubelet.cri.shim.processes import kill_listed
+from minik8s.kubelet.cri.shim.specs import CgroupMount
 from minik8s.kubelet.criapi import LinuxResources, PodSandboxConfig, RuntimeServiceError
-from minik8s.util.linux.cgroups import CONTROLLERS, delegated, mounted, writable
-from minik8s.util.linux.cgroups import Hierarchies as Hierarchies
+from minik8s.util.linux.cgroups import CONTROLLERS, Hierarchies, delegated, mounted, writable
 
 logger = logging.getLogger(__name__)
 
@@ -138,16 +138,16 @@ class Cgroups:
         mounts.sort(key=lambda mount: mount != memory)
         return [f"{mount}/{self.root}/{path}".rstrip("/") for mount in mounts]
 
-    def view(self) -> list[tuple[str, str, str]]:
-        """Return the ``(name, filesystem, options)`` mounts that a container gets below ``/sys/fs/cgroup``."""
+    def view(self) -> list[CgroupMount]:
+        """Return the mounts that a container gets below ``/sys/fs/cgroup``."""
         if self.hierarchies.version == 2:
-            return [("", "cgroup2", "")]
+            return [CgroupMount(name="", type="cgroup2", options="")]
         controllers_by_mount: dict[str, list[str]] = {}
         for controller, mount in self.hierarchies.mounts.items():
             controllers_by_mount.setdefault(mount, []).append(controller)
         options = [",".join(names) for names in controllers_by_mount.values()]
         options += self._unlimited().values()
-        return [(each.removeprefix("name="), "cgroup", each) for each in options]
+        return [CgroupMount(name=each.removeprefix("name="), type="cgroup", options=each) for each in options]
 
     def _unlimited(self) -> dict[str, str]:
         """Return the mount options of the writable v1 hierarchies in which no limit is set, by mount point.

@@ -194,11 +194,11 @@ class Containers:
         if total and not sandbox.config.cpu_shares:
             self._node.cgroups.create(sandbox.cgroup, criapi.LinuxResources(cpu_shares=total))
 
-    def _target_pid(self, record: ContainerRecord) -> int:
-        """Return the pid of the target container whose PID namespace this one joins, or 0 if there is none."""
+    def _target_pid(self, record: ContainerRecord) -> int | None:
+        """Return the pid of the target container whose PID namespace this one joins, if there is one."""
         target = self._node.records.containers.get(record.config.target)
         if not record.config.target:
-            return 0
+            return None
         if target is None or target.sandbox_id != record.sandbox_id or record.config.target not in self._shims:
             raise RuntimeServiceError(f"target container {record.config.target[:12]} is not running in this pod")
         return target.pid

@@ -5,13 +5,14 @@ import logging
 from dataclasses import dataclass, field
 
 from minik8s.kubelet.cri.events import EventHub
-from minik8s.kubelet.cri.native.cgroups import Cgroups, Hierarchies
+from minik8s.kubelet.cri.native.cgroups import Cgroups
 from minik8s.kubelet.cri.native.images import RuntimeMode
 from minik8s.kubelet.cri.native.places import cgroup_key, cluster_directories, state_directory
 from minik8s.kubelet.cri.native.records import Records
 from minik8s.kubelet.cri.native.spawning import Spawner
 from minik8s.kubelet.criapi import LogLimits
 from minik8s.kubelet.network.interface import Network
+from minik8s.util.linux.cgroups import Hierarchies
 
 logger = logging.getLogger(__name__)
 

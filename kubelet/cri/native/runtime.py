@@ -295,7 +295,7 @@ class NativeRuntime:
         record = self._containers.get(container_id)
         ends = pipes(1 if record.config.tty else 2)
         try:
-            response, fds = await connection.request("attach", tuple(write for _read, write in ends), stdin=stdin)
+            _response, fds = await connection.request("attach", tuple(write for _read, write in ends), stdin=stdin)
         except BaseException:
             for read, _write in ends:
                 os.close(read)
@@ -322,7 +322,6 @@ class NativeRuntime:
             terminal=terminal,
             attached=record.config.tty or not record.config.stdin_once,
             from_monitor=True,
-            lossy=not response.get("lossless"),
             wait=wait,
             kill=detach,
         )

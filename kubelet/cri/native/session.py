@@ -10,7 +10,6 @@ from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 from minik8s.kubelet.cri.native.spawning import resolve
-from minik8s.kubelet.criapi import RuntimeServiceError
 
 _CHUNK = 1 << 18
 _DEFAULT_PIPE_BYTES = 1 << 16
@@ -18,11 +17,6 @@ _MAX_QUEUED = 64  # unread chunks at which reading pauses, which blocks the proc
 _MAX_QUEUED_BYTES = 4 << 20
 _DRAIN_SECONDS = 1.0  # how long an exec's output is still read after the exit, since a child may keep the pipe open
 _MAX_PIPE_BYTES = 1 << 20  # the most that a process can make its pipe hold
-_FULL_PIPE_BYTES = 1 << 15  # the least that a full pipe holds
-_MAY_BE_CUT = (
-    "the output may be incomplete: this container was started by minik8s 0.2.0, which drops the output for a slow "
-    "client; restart the pod"
-)
 
 
 class Session:
@@ -32,8 +26,7 @@ class Session:
     master to resize (-1: none). Each must be a distinct descriptor, even if they duplicate one master. With
     ``attached``, the process outlives the session, which ends when the client closes its input.
 
-    With ``from_monitor`` the outputs are written by the container's monitor, and are read until it closes them. If it
-    is ``lossy``, an output that ends with a full pipe is an error.
+    With ``from_monitor`` the outputs are written by the container's monitor, and are read until it closes them.
     """
 
     def __init__(
@@ -44,7 +37,6 @@ class Session:
         terminal: int = -1,
         attached: bool = False,
         from_monitor: bool = False,
-        lossy: bool = False,
         wait: Callable[[], Awaitable[int]],
         kill: Callable[[], Awaitable[None]],
     ) -> None:
@@ -54,9 +46,6 @@ class Session:
         self._terminal = terminal
         self._attached = attached
         self._from_monitor = from_monitor
-        self._lossy = lossy
-        self._last_read_sizes: dict[int, int] = {}
-        self._may_be_cut = False
         self._kill = kill
         self._chunks: deque[tuple[int, bytes]] = deque()
         self._arrived = asyncio.Event()
@@ -90,11 +79,9 @@ class Session:
             data = b""
         if data:
             self._chunks.append((stream, data))
-            self._last_read_sizes[stream] = len(data)
             if len(data) == _DEFAULT_PIPE_BYTES and not self._from_monitor:
                 _enlarge(fd)
         else:
-            self._may_be_cut |= self._lossy and self._last_read_sizes.get(stream, 0) >= _FULL_PIPE_BYTES
             self._close_output(stream)
         self._arrived.set()
         return len(data)
@@ -148,8 +135,6 @@ class Session:
         while True:
             while self._chunks:
                 yield self._chunks.popleft()
-            if self._may_be_cut:
-                raise RuntimeServiceError(_MAY_BE_CUT)
             if not self._outputs:
                 return
             self._resume()

@@ -13,6 +13,7 @@ from minik8s.kubelet.cri import shim
 from minik8s.kubelet.cri.native import interpreter
 from minik8s.kubelet.cri.native.places import MARK
 from minik8s.kubelet.cri.shim import wire
+from minik8s.kubelet.cri.shim.specs import ContainerSpec, PauseSpec
 from minik8s.kubelet.criapi import RuntimeServiceError
 
 _PACKAGE = Path(shim.__path__[0]).parent
@@ -60,7 +61,7 @@ class Spawner:
             self._socket = None
             os.waitpid(self._pid, 0)  # it exits as soon as the socket closes
 
-    async def spawn(self, operation: str, spec: dict[str, Any]) -> socket.socket:
+    async def spawn(self, operation: str, spec: ContainerSpec | PauseSpec) -> socket.socket:
         """Have the spawner fork a pause process or monitor, and return a non-blocking socket connected to it."""
         for _attempt in range(3):
             connection, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)

@@ -1,51 +1,10 @@
-"""Translates CRI configuration into launch specs: the dicts from which the shim starts a container or a pause process.
-
-A launch spec holds only builtin types, because it is sent with ``marshal``. The keys of a container's:
-
-    directory           the container's state directory
-    mode                the privilege mode: root, user or plain (see kubelet.cri.privileges)
-    users               the first host uid of the pod's user namespace, or 0 if it has none
-    sandbox             the pid of the pause process
-    join                the namespaces of the pause process to join
-    target              the pid of the process whose PID namespace to join, or 0
-    siblings            the pids of the pod's other running containers
-    new_pid             whether to create a PID namespace
-    shm                 whether the pod has its own /dev/shm
-    cgroups             the cgroup directories to join
-    cgroup_view         the mounts to make below /sys/fs/cgroup
-    layers              the directory that holds image layers
-    lower               the image's layers, relative to ``layers``
-    programs            host directories, such as /usr, that are mounted as part of the image
-    listings            the directory for what is known of their private files
-    hide                paths to hide from the container
-    folder              the private folder of a plain process, which is its home and temporary directory
-    landlock            (path, rights) for all that a plain process may use; empty if it is not confined
-    confine_signals     whether a plain process may signal only its own container
-    mounts              (source, target, read-only, propagation, volume) tuples; a non-empty volume is a
-                        directory that the source may not leave
-    devices             (the node's device, name below /dev) for each device node to create
-    images              the mounts that are image volumes: target -> (layers, lower, path in the image)
-    anonymous           the mount targets that come from the image's VOLUME instructions
-    recursive_readonly  the mount targets whose submounts are read-only too
-    masked              paths to mask
-    readonly_paths      paths to make read-only
-    seccomp             the compiled BPF filter; empty for none
-    capabilities        a bit mask
-    set_groups          whether more than one id is available
-    log                 the path of the log file
-    log_limits          (maximum size of a log file, number of files kept)
-
-The other keys are the usual process settings: ``args``, ``env``, ``cwd``, ``user``, ``group``, ``groups``,
-``strict_groups``, ``privileged``, ``no_new_privs``, ``readonly``, ``tty``, ``stdin``, ``stdin_once`` and
-``oom_score_adj``.
-"""
+"""Translates CRI configuration into the launch specs of :mod:`kubelet.cri.shim.specs`."""
 
 import os
 import re
 from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
 
 from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri.native import plain
@@ -58,6 +17,16 @@ from minik8s.kubelet.cri.podfiles import read_profile
 from minik8s.kubelet.cri.shim import users
 from minik8s.kubelet.cri.shim.identity import ALL, CAPABILITIES, capability_mask
 from minik8s.kubelet.cri.shim.landlock import has_scopes
+from minik8s.kubelet.cri.shim.specs import (
+    CgroupMount,
+    ContainerSpec,
+    Device,
+    ExecSpec,
+    ImageVolume,
+    Mount,
+    PauseSpec,
+    UserSpec,
+)
 from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
 from minik8s.kubelet.images.host import listings_directory
 from minik8s.util.linux import netns
@@ -71,7 +40,7 @@ _PAUSE_CALLS = ["execve", "execveat", "brk", "mmap", "munmap", "rt_sigaction", "
 _PAUSE_CALLS += ["pause", "ppoll"]
 
 
-def pause_spec(sandbox: Sandbox, state_dir: str) -> dict[str, Any]:
+def pause_spec(sandbox: Sandbox, state_dir: str) -> PauseSpec:
     """Build the pause process's launch spec, including which namespaces it creates."""
     config = sandbox.config
     namespaces: list[str] = []
@@ -94,8 +63,8 @@ def pause_spec(sandbox: Sandbox, state_dir: str) -> dict[str, Any]:
         "mark": f"{state_dir}:{sandbox.id}",
         "hostname": config.hostname,
         "shm_size": SHM_SIZE if "ipc" in namespaces else 0,
-        "sysctls": [entry for entry in _sysctls(config.sysctls, namespaces) if entry not in of_interfaces],
-        "default_sysctls": _default_sysctls(sandbox) if "net" in namespaces else [],
+        "sysctls": dict(entry for entry in _sysctls(config.sysctls, namespaces) if entry not in of_interfaces),
+        "default_sysctls": _default_sysctls(sandbox) if "net" in namespaces else {},
         "program": program(os.uname().machine),
         "seccomp": _pause_filter(),
     }
@@ -111,16 +80,14 @@ def _stays_in_user_namespace(sandbox: Sandbox) -> bool:
     return sandbox.mode == "user" and has_node_network and other_users() > 0 and netns.can_configure()
 
 
-def _default_sysctls(sandbox: Sandbox) -> list[tuple[str, str]]:
-    """Return the ``(path below /proc/sys, value)`` sysctls that let any user bind low ports and ping, as containerd 2
-    sets them. The pod's own sysctls are written afterwards and override these.
-    """
+def _default_sysctls(sandbox: Sandbox) -> dict[str, str]:
+    """Return the sysctls that let any user bind low ports and ping, as in containerd 2. The pod's own override them."""
     last_group = (1 << 31) - 1
     if sandbox.mode == "user":  # the kernel takes only ids that the user namespace maps
         last_group = other_users()
     elif not sandbox.config.host_users:
         last_group = users.COUNT - 1
-    return [("net/ipv4/ip_unprivileged_port_start", "0"), ("net/ipv4/ping_group_range", f"0 {last_group}")]
+    return {"net/ipv4/ip_unprivileged_port_start": "0", "net/ipv4/ping_group_range": f"0 {last_group}"}
 
 
 def interface_sysctls(sandbox: Sandbox) -> list[tuple[str, str]]:
@@ -195,25 +162,32 @@ def _clean(path: str) -> str:
 
 def _mounts(
     config: criapi.ContainerConfig, image: ImageFiles, pod_files: dict[str, str], devices: list[criapi.Device]
-) -> tuple[list[tuple[str, str, bool, str, str]], list[str]]:
+) -> tuple[list[Mount], list[str]]:
     """Return the launch spec's ``mounts`` and ``anonymous``. Of two mounts with one target, the later counts."""
     mounted = {_clean(mount.container_path) for mount in config.mounts}
     anonymous = sorted({_clean(path) for path in image.volumes} - {"/", *mounted, *pod_files})
     mounts = [
-        (source, target, config.security.readonly_rootfs, "PRIVATE", "")
+        _private_mount(source, target, readonly=config.security.readonly_rootfs)
         for target, source in pod_files.items()
         if target not in mounted
     ]
-    mounts += [("", path, False, "PRIVATE", "") for path in anonymous]
-    mounts += [(m.host_path, m.container_path, m.readonly, m.propagation, m.volume) for m in config.mounts]
+    mounts += [_private_mount("", path, readonly=False) for path in anonymous]
+    mounts += [
+        Mount(
+            source=m.host_path, target=m.container_path, readonly=m.readonly, propagation=m.propagation, volume=m.volume
+        )
+        for m in config.mounts
+    ]
     # Read-only, so that the container cannot change the mode of the node's device. It can still write to it.
-    mounts += [(d.host_path, d.container_path, True, "PRIVATE", "") for d in devices]
-    return list({mount[1]: mount for mount in mounts}.values()), anonymous
+    mounts += [_private_mount(d.host_path, d.container_path, readonly=True) for d in devices]
+    return list({mount["target"]: mount for mount in mounts}.values()), anonymous
 
 
-def _split_devices(
-    config: criapi.ContainerConfig, sandbox: Sandbox
-) -> tuple[list[tuple[str, str]], list[criapi.Device]]:
+def _private_mount(source: str, target: str, *, readonly: bool) -> Mount:
+    return Mount(source=source, target=target, readonly=readonly, propagation="PRIVATE", volume="")
+
+
+def _split_devices(config: criapi.ContainerConfig, sandbox: Sandbox) -> tuple[list[Device], list[criapi.Device]]:
     """Return the launch spec's ``devices``, and those that have to be mounted instead.
 
     A device node opens only on the runtime's own ``/dev``, and cannot be created in a user namespace.
@@ -227,20 +201,20 @@ def _split_devices(
         source = Path(device.host_path)
         is_in_own_dev = Path("/dev") in path.parents and not any(map(path.is_relative_to, covers))
         if can_create and is_in_own_dev and (source.is_char_device() or source.is_block_device()):
-            created.append((device.host_path, str(path.relative_to("/dev"))))
+            created.append(Device(source=device.host_path, name=str(path.relative_to("/dev"))))
         else:
             mounted.append(device)
     return created, mounted
 
 
-def _image_mounts(
-    config: criapi.ContainerConfig, volumes: dict[str, ImageFiles]
-) -> dict[str, tuple[str, list[str], str]]:
+def _image_mounts(config: criapi.ContainerConfig, volumes: dict[str, ImageFiles]) -> dict[str, ImageVolume]:
     images = {}
     for mount in config.mounts:
         if mount.image:
             volume = volumes[mount.container_path]
-            images[mount.container_path] = (volume.layers, list(volume.lower), mount.image_sub_path)
+            images[mount.container_path] = ImageVolume(
+                layers=volume.layers, lower=list(volume.lower), path=mount.image_sub_path
+            )
     return images
 
 
@@ -253,14 +227,14 @@ def _capabilities(security: criapi.SecurityContext, devices_limited: bool) -> in
     return capabilities
 
 
-def _identity(security: criapi.SecurityContext, image: ImageFiles, mode: str) -> dict[str, Any]:
+def _identity(security: criapi.SecurityContext, image: ImageFiles, mode: str) -> UserSpec:
     """Return the launch spec's keys for the user and groups."""
     user = security.run_as_username or image.user
     if security.run_as_user is not None:
         user = str(security.run_as_user)
     return {
         "user": user,
-        "group": -1 if security.run_as_group is None else security.run_as_group,
+        "group": security.run_as_group,
         "groups": list(security.supplemental_groups),
         "set_groups": mode == "root" or (mode == "user" and other_users() > 0),
         "strict_groups": security.strict_groups,
@@ -275,16 +249,16 @@ def container_spec(
     *,
     directory: str,
     cgroups: list[str],
-    cgroup_view: list[tuple[str, str, str]],
+    cgroup_view: list[CgroupMount],
     devices_limited: bool,
     pod_files: dict[str, str],
     hide: list[str],
     landlock: list[tuple[str, int]],
     log_limits: criapi.LogLimits,
-    target: int = 0,
+    target: int | None = None,
     siblings: Sequence[int] = (),
-) -> dict[str, Any]:
-    """Build a container's launch spec; the module's docstring lists the keys.
+) -> ContainerSpec:
+    """Build a container's launch spec.
 
     ``volumes`` holds the image volumes by mount path, and ``pod_files`` the host paths of the pod's ``/etc`` files.
     """
@@ -339,10 +313,10 @@ def container_spec(
         "stdin_once": config.stdin_once,
         "oom_score_adj": config.resources.oom_score_adj,
         "log": record.log_path,
-        "log_limits": (log_limits.max_size, log_limits.max_files),
+        "log_max_size": log_limits.max_size,
+        "log_max_files": log_limits.max_files,
     }
 
 
-def exec_spec(arguments: list[str], *, tty: bool, stdin: bool = True) -> dict[str, Any]:
-    """Return the fields of a container's launch spec that an exec overrides."""
+def exec_spec(arguments: list[str], *, tty: bool, stdin: bool = True) -> ExecSpec:
     return {"args": arguments, "tty": tty, "null_stdin": not stdin}

@@ -13,6 +13,7 @@ import tarfile
 from pathlib import Path
 
 from minik8s.kubelet.cri.shim import rootfs, syscalls
+from minik8s.kubelet.cri.shim.specs import OverlaySpec
 from minik8s.util.host import programs
 from minik8s.util.linux.privileges import has_root, other_users
 
@@ -57,7 +58,7 @@ def _unpack(layer: Path, archive: bytes) -> None:
 def _mount(directory: Path) -> Path:
     for name in ("rootfs", "upper", "work"):
         (directory / name).mkdir()
-    spec = {
+    spec: OverlaySpec = {
         "mode": "root" if has_root() else "user",
         "users": 0,
         "capabilities": 0,
@@ -68,7 +69,7 @@ def _mount(directory: Path) -> Path:
     try:
         syscalls.unshare(syscalls.CLONE_NEWNS)
         syscalls.mount("", "/", "", syscalls.MS_REC | syscalls.MS_PRIVATE)
-        rootfs.overlay(rootfs.with_whiteouts(spec), str(directory / "rootfs"), lambda _note: None)
+        rootfs.overlay(spec, str(directory / "rootfs"), lambda _note: None)
     except OSError as error:
         raise _Failure(f"overlayfs cannot mount its layers: {error.strerror}") from None
     return directory / "rootfs"

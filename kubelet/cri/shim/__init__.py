@@ -4,6 +4,8 @@ There is one monitor per container, so these stay as small as possible. They sta
 parent directory on ``sys.path`` (this package is then ``shim``), and use only builtin modules, ``ctypes`` and
 relative imports.
 
+:mod:`.specs` says what each is given.
+
 :mod:`.spawner` forks. :mod:`.monitor` supervises one container and :mod:`.execs` its exec processes. :mod:`.launch`
 joins the namespaces that a :mod:`.pause` process holds. :mod:`.rootfs` builds the root filesystem, with symlink-safe
 :mod:`.paths`, checked mount points (:mod:`.mounts`), its own ``/dev`` (:mod:`.dev`), :mod:`.anonymous` volumes,

@@ -16,7 +16,8 @@ from .syscalls import MS_BIND, MS_NODEV, MS_NOEXEC, MS_NOSUID, mount
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from typing import Any
+
+    from .specs import ContainerSpec
 
 _EPERM = 1
 _ENODEV = 19
@@ -32,7 +33,7 @@ _LINKS = {
 _NOT_COPIED = (*_DEVICES, *_LINKS, "console", "pts", "shm", "mqueue")
 
 
-def create(root: str, spec: dict[str, Any], shm: int, note: Callable[[str], None]) -> str:
+def create(root: str, spec: ContainerSpec, shm: int | None, note: Callable[[str], None]) -> str:
     """Mount ``/dev`` with the standard devices and the spec's, a new ``devpts``, the pod's ``shm`` and ``mqueue``.
 
     Return a pinned path of it, which no volume can cover.
@@ -44,14 +45,14 @@ def create(root: str, spec: dict[str, Any], shm: int, note: Callable[[str], None
         _create_device(f"{dev}/{name}", f"/dev/{name}", stat.S_IFCHR | 0o666, posix.makedev(*numbers))
     if spec["privileged"] and spec["mode"] == "root" and not spec["users"]:  # mknod fails in a user namespace
         _copy_host_devices("/dev", dev, _NOT_COPIED)
-    for source, name in spec["devices"]:
-        _add_device(dev, name, source)
+    for device in spec["devices"]:
+        _add_device(dev, device["name"], device["source"])
     for name in ("pts", "shm", "mqueue"):
         posix.mkdir(f"{dev}/{name}", 0o755)
     group = ",gid=5" if spec["set_groups"] else ""
     mount("devpts", f"{dev}/pts", "devpts", MS_NOSUID | MS_NOEXEC, f"newinstance,ptmxmode=0666,mode=0620{group}")
     # As under containerd, a volume replaces one of these. Covered, it would still be the first in /proc/mounts.
-    volumes = {normpath(target).lstrip("/") for _source, target, *_ in spec["mounts"]}
+    volumes = {normpath(each["target"]).lstrip("/") for each in spec["mounts"]}
     if "dev/shm" not in volumes:
         _mount_shm(dev, shm)
     if "dev/mqueue" not in volumes:
@@ -59,8 +60,8 @@ def create(root: str, spec: dict[str, Any], shm: int, note: Callable[[str], None
     return dev
 
 
-def _mount_shm(dev: str, shm: int) -> None:
-    if shm >= 0:
+def _mount_shm(dev: str, shm: int | None) -> None:
+    if shm is not None:
         syscalls.move_mount(shm, f"{dev}/shm")
     else:
         mount("/dev/shm", f"{dev}/shm", "", MS_BIND)
@@ -131,12 +132,12 @@ def create_links(dev: str) -> None:
             continue
 
 
-def create_console(dev: str) -> int:
-    """Create the mount point ``/dev/console`` and return its descriptor, or -1 if a volume is mounted there."""
+def create_console(dev: str) -> int | None:
+    """Create the mount point ``/dev/console`` and return its descriptor, or None if a volume is mounted there."""
     try:
         posix.mknod(f"{dev}/console", stat.S_IFREG)
     except FileExistsError:
-        return -1
+        return None
     return paths.beneath(dev, "console")
 
 

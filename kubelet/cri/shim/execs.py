@@ -13,6 +13,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
+    from .specs import ContainerSpec
+
 
 class _Exec:
     """The state of one exec process."""
@@ -48,7 +50,7 @@ class Execs:
         self._running: dict[int, _Exec] = {}
         self._last_number = 0
 
-    def start(self, client: Any, request: int, spec: dict[str, Any], target: int, fds: list[int]) -> None:
+    def start(self, client: Any, request: int, spec: ContainerSpec, target: int, fds: list[int]) -> None:
         """Fork a process into the namespaces of ``target``. The client gets a response once the launch is over."""
         monitor_end, child_end = handshake.pair()
         monitor_end.setblocking(False)

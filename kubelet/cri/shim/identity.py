@@ -145,11 +145,11 @@ def _number(text: str) -> int | None:
 
 
 def resolve(
-    user: str, group: int, extra: list[int], *, strict: bool, root: str = ""
+    user: str, group: int | None, extra: list[int], *, strict: bool, root: str = ""
 ) -> tuple[int, int, list[int], str]:
     """Resolve ``user`` (a name, a uid or ``USER:GROUP``) to ``(uid, gid, supplementary groups, home)``.
 
-    ``group`` is the pod's ``runAsGroup`` (-1: none). As in runc, digits are always an id, never a name. A user
+    ``group`` is the pod's ``runAsGroup``, if any. As in runc, digits are always an id, never a name. A user
     listed in ``/etc/passwd`` gets its groups from ``/etc/group`` unless ``strict``; an unlisted one gets group 0 and
     home ``/``. Both files are read below ``root``.
     """
@@ -158,7 +158,7 @@ def resolve(
     group_table = _groups(root)
     if group_name:
         gid = _find_group(group_name, group_table)
-    if group >= 0:
+    if group is not None:
         gid = group
 
     # The primary group is included, or newgrp could shed a group that a file's mode denies access to.

@@ -7,17 +7,6 @@ processes can see it and could hijack it.
 
 From the start, neither holds any of the monitor's descriptors, and neither can be traced (CVE-2016-9962,
 CVE-2024-21626). They report over :mod:`.handshake`.
-
-The launch spec is a dict, which ``minik8s.kubelet.cri.native.spec`` builds and documents. These keys steer the launch:
-
-- ``mode`` is ``root``, ``user`` (rootless, in a user namespace) or ``plain`` (no namespaces at all).
-- ``sandbox`` is the pid of the pod's pause process, and ``join`` names the namespaces to share with it.
-- ``target`` is the pid of a container whose PID namespace to join, or 0.
-- ``users`` is the first host uid of the pod's own user namespace, or 0 if it has none.
-- ``set_groups`` says whether more than one id is available. If not, see :mod:`.singleuser`.
-- ``ids`` are the user's, as the container's start has resolved them. The monitor adds them for an exec.
-- ``landlock`` has the rules that confine a ``plain`` container and its execs; none if the kernel lacks Landlock.
-- ``null_stdin`` says that an exec has no input.
 """
 
 from __future__ import annotations
@@ -27,14 +16,16 @@ import fcntl
 import posix
 import stat
 import sys
-from posixpath import isfile, join
+from posixpath import isabs, isfile, join
 
 from . import apparmor, dev, handshake, identity, landlock, paths, rootfs, singleuser, syscalls, users
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     import _socket
-    from typing import Any, NoReturn
+    from typing import NoReturn
+
+    from .specs import ContainerSpec
 
 EXIT_LAUNCH_FAILED = 128  # what containerd reports for a container that could not start
 _EXIT_EXEC_FAILED = 1  # as runc 1.1; later versions use 255
@@ -52,7 +43,6 @@ _EINVAL = 22
 _PTMX = 5 << 8 | 2  # the device number of /dev/ptmx
 _MAX_DESCRIPTORS = 1 << 20
 _TIOCSCTTY = 0x540E
-_TIOCSWINSZ = 0x5414
 _TIOCGPTPEER = 0x5441
 _TIOCSPTLCK = 0x40045431
 
@@ -70,7 +60,7 @@ class _ExecRefused(Exception):
             posix._exit(_EXIT_EXEC_FAILED)
 
 
-def container(spec: dict[str, Any], sync: _socket.socket, stdio: tuple[int, int, int]) -> NoReturn:
+def container(spec: ContainerSpec, sync: _socket.socket, stdio: tuple[int, int, int]) -> NoReturn:
     """Set up the container and exec its command. Call in a fork of the monitor. A TTY replaces ``stdio``."""
     try:
         _enter_cgroups(spec["cgroups"])
@@ -79,7 +69,7 @@ def container(spec: dict[str, Any], sync: _socket.socket, stdio: tuple[int, int,
             apparmor.leave_host_policy()
         _isolate_from_monitor(sync, stdio)
         flags = 0
-        shm = -1
+        shm = None
         sources = None
         nested = None
         if spec["mode"] != "plain":
@@ -89,7 +79,7 @@ def container(spec: dict[str, Any], sync: _socket.socket, stdio: tuple[int, int,
                 _join_namespaces(sandbox, ["user"])
                 syscalls.unshare(syscalls.CLONE_NEWNS)  # we could not re-enter the host's
             if is_single_user(spec):
-                nested = singleuser.create(spec.get("siblings"))
+                nested = singleuser.create(spec["siblings"])
             if spec["shm"]:
                 shm = rootfs.sandbox_shm(sandbox)
             if spec["users"]:
@@ -107,11 +97,11 @@ def container(spec: dict[str, Any], sync: _socket.socket, stdio: tuple[int, int,
             posix._exit(0)
         handshake.born(sync)  # from this message the monitor learns our pid
         posix.setsid()
-        console = -1
+        console = None
         if spec["mode"] != "plain":
             spec["ids"], console = rootfs.build(spec, shm, sources, lambda text: handshake.note(sync, text))
             # The mounts and mount points that building has opened
-            close_all_but(sync, *(nested.descriptors if nested else ()), *([console] if console >= 0 else []))
+            close_all_but(sync, *(nested.descriptors if nested else ()), *([] if console is None else [console]))
             _new_keyring(sync)
         if spec["tty"]:
             _open_terminal(spec, sync)
@@ -128,7 +118,7 @@ def container(spec: dict[str, Any], sync: _socket.socket, stdio: tuple[int, int,
         _fail(sync, error)
 
 
-def process(spec: dict[str, Any], target: int, sync: _socket.socket, stdio: tuple[int, int, int]) -> NoReturn:
+def process(spec: ContainerSpec, target: int, sync: _socket.socket, stdio: tuple[int, int, int]) -> NoReturn:
     """Exec a command in the container whose main process is ``target``; never returns."""
     try:
         _enter_cgroups(spec["cgroups"])
@@ -174,7 +164,7 @@ def process(spec: dict[str, Any], target: int, sync: _socket.socket, stdio: tupl
         posix._exit(EXIT_LAUNCH_FAILED)
 
 
-def is_single_user(spec: dict[str, Any]) -> bool:
+def is_single_user(spec: ContainerSpec) -> bool:
     """Return whether the container is rootless and has no subordinate ids."""
     return spec["mode"] == "user" and not spec["set_groups"]
 
@@ -260,7 +250,7 @@ def _same_namespace(fd: int, kind: str) -> bool:
     return (target.st_dev, target.st_ino) == (current.st_dev, current.st_ino)
 
 
-def _open_terminal(spec: dict[str, Any], sync: _socket.socket) -> None:
+def _open_terminal(spec: ContainerSpec, sync: _socket.socket) -> None:
     """Open a PTY in the container's devpts as stdio, and send its master to the monitor.
 
     The container may have replaced these paths, so the master is verified and the slave is opened through it.
@@ -274,9 +264,6 @@ def _open_terminal(spec: dict[str, Any], sync: _socket.socket) -> None:
             raise OSError(25, "/dev/pts/ptmx is not a terminal multiplexer")
         fcntl.ioctl(master, _TIOCSPTLCK, b"\0\0\0\0")
         slave = fcntl.ioctl(master, _TIOCGPTPEER, flags)
-    if spec.get("size"):
-        width, height = spec["size"]
-        fcntl.ioctl(slave, _TIOCSWINSZ, b"".join(n.to_bytes(2, sys.byteorder) for n in (height, width, 0, 0)))
     handshake.terminal(sync, master)
     posix.close(master)
     set_stdio((slave, slave, slave))
@@ -302,7 +289,7 @@ def reset_signals() -> None:
 
 
 def _assume_identity(
-    spec: dict[str, Any], nested: singleuser.Namespace | None, sync: _socket.socket | None = None
+    spec: ContainerSpec, nested: singleuser.Namespace | None, sync: _socket.socket | None = None
 ) -> dict[str, str]:
     """Switch to the container's user, capabilities and working directory, and return its environment. The user is
     reported over the handshake socket ``sync``, if given.
@@ -331,7 +318,7 @@ def _assume_identity(
     return environment
 
 
-def _switch_user(spec: dict[str, Any], nested: singleuser.Namespace | None, sync: _socket.socket | None) -> str:
+def _switch_user(spec: ContainerSpec, nested: singleuser.Namespace | None, sync: _socket.socket | None) -> str:
     """Take on the container's user, groups and capabilities; returns the user's home directory."""
     if "ids" in spec:
         uid, gid, groups = spec["ids"]
@@ -359,7 +346,7 @@ def _switch_user(spec: dict[str, Any], nested: singleuser.Namespace | None, sync
     return home
 
 
-def _restrict_and_exec(spec: dict[str, Any], environment: dict[str, str]) -> NoReturn:
+def _restrict_and_exec(spec: ContainerSpec, environment: dict[str, str]) -> NoReturn:
     """Apply the final restrictions (parent-death signal, Landlock, no_new_privs, seccomp) and exec the command."""
     if spec["tty"]:
         fcntl.ioctl(0, _TIOCSCTTY, 0)
@@ -404,10 +391,12 @@ def _execute(arguments: list[str], environment: dict[str, str]) -> NoReturn:
         raise _ExecRefused(f"exec {program}: invalid argument")
     failure: OSError | None = None
     for candidate in _candidates(program, environment):
+        if "/" not in program and not isabs(candidate) and _is_executable(candidate):  # as Go's LookPath, in runc
+            raise OSError(_EINVAL, f'exec: "{program}": cannot run executable found relative to current directory')
         try:
             posix.execve(candidate, arguments, environment)
         except OSError as error:
-            if posix.access(candidate, posix.X_OK) and isfile(candidate):
+            if _is_executable(candidate):
                 raise _ExecRefused(f"exec {candidate}: {posix.strerror(error.errno or 0).lower()}") from None
             if "/" in program or isinstance(error, PermissionError):
                 failure = error
@@ -416,11 +405,15 @@ def _execute(arguments: list[str], environment: dict[str, str]) -> NoReturn:
     raise OSError(failure.errno, f'exec: "{program}": {posix.strerror(failure.errno or 0).lower()}')
 
 
+def _is_executable(path: str) -> bool:
+    return posix.access(path, posix.X_OK) and isfile(path)
+
+
 def _candidates(program: str, environment: dict[str, str]) -> list[str]:
     """Return the paths at which to look for ``program``."""
     if not program:
         return []
     if "/" in program:
         return [program]
-    search = environment.get("PATH") or "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-    return [join(directory or ".", program) for directory in search.split(":")]
+    search = environment.get("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
+    return [join(directory or ".", program) for directory in search.split(":")] if search else []

@@ -14,8 +14,7 @@ A request is ``{"id", "op", ...}``, and its response is ``{"id", ...}`` or ``{"i
     kill    SIGKILLs the exec process numbered "exec"
     reopen_log  opens the log's path again, after a rotation
     attach  takes pipe write ends for stdout and stderr (one with a TTY); returns the TTY's master or, with
-            "stdin", the write end of the container's stdin. "lossless" in the response says that a slow reader holds
-            the container up; the monitors of 0.2.0 cut it off instead
+            "stdin", the write end of the container's stdin. A slow reader holds the container up
 
 Every connection receives the events ``{"event": "started", "pid", "started_at"}``, ``{"event": "failed", "error"}``
 and ``{"event": "exit", "code", "oom", "finished_at"}``. Only the connection that started an exec receives its
@@ -42,6 +41,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, NoReturn
 
+    from .specs import ContainerSpec, ExecSpec
+
 _ESRCH = 3
 _ENOSPC = 28
 _ENOSYS = 38
@@ -64,14 +65,14 @@ class _AttachedClient:
 class Monitor:
     """The poll loop of one container's monitor. ``control`` is the connection to the kubelet that started it."""
 
-    def __init__(self, spec: dict[str, Any], control: _socket.socket) -> None:
+    def __init__(self, spec: ContainerSpec, control: _socket.socket) -> None:
         self.spec = spec
-        self.directory: str = spec["directory"]
+        self.directory = spec["directory"]
         self.poll = select.poll()
         self.handlers: dict[int, Callable[[int], None]] = {}
         self.clients: dict[int, _socket.socket] = {}
         self.listener: Any = None
-        self.log = LogFile(spec["log"], *spec["log_limits"])
+        self.log = LogFile(spec["log"], spec["log_max_size"], spec["log_max_files"])
         self.log_failed = False
         self.single_user = launch.is_single_user(spec)
         self.output_tail = b""  # with single_user: the end of the output, for a message that is written in pieces
@@ -364,7 +365,7 @@ class Monitor:
             reply_fds = (self.master,)
         elif message["stdin"] and self.stdin >= 0:
             reply_fds = (self.stdin,)
-        self._send(client, {"id": message["id"], "lossless": True}, reply_fds)
+        self._send(client, {"id": message["id"], "lossless": True}, reply_fds)  # read by 0.7.0, after a downgrade
         if reply_fds and self.spec["stdin_once"] and message["stdin"] and self.stdin >= 0:
             # stdinOnce: the first attach brings the only input there will be; its end is the input's end.
             posix.close(self.stdin)
@@ -373,7 +374,8 @@ class Monitor:
     def _op_exec(self, client: _socket.socket, message: dict[str, Any], fds: list[int]) -> None:
         if self.exit is not None:
             raise OSError(_ESRCH, "the container has ended")
-        self.execs.start(client, message["id"], {**self.spec, **message["spec"]}, self.pid, fds)
+        overrides: ExecSpec = message["spec"]
+        self.execs.start(client, message["id"], {**self.spec, **overrides}, self.pid, fds)
 
     def _op_kill(self, client: _socket.socket, message: dict[str, Any], fds: list[int]) -> None:
         self.execs.kill(message["exec"])
@@ -476,7 +478,7 @@ def write_durably(directory: str, name: str, data: bytes) -> None:
     posix.rename(path + ".new", path)
 
 
-def main(spec: dict[str, Any], control: _socket.socket) -> NoReturn:
+def main(spec: ContainerSpec, control: _socket.socket) -> NoReturn:
     """Run a monitor in a fresh fork of the spawner; never returns."""
     code = 0
     try:

@@ -16,26 +16,16 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any, NoReturn
 
+    from .specs import PauseSpec
+
 _NOBODY = 65535  # as in upstream's pause image
 
 
-def main(spec: dict[str, Any], sync: Any) -> NoReturn:
+def main(spec: PauseSpec, sync: Any) -> NoReturn:
     """Turn this fork of the spawner into the pause process; never returns.
 
     Sends ``{"pid": pid, "users": first host uid of the pod's user namespace}`` or ``{"error": text}`` on the socket
-    ``sync``. The keys of ``spec``:
-
-        new              the namespaces to create
-        users            whether the pod has its own user namespace (see the users module)
-        other_users      the number of subordinate ids of a rootless cluster
-        node_users       whether the pod stays in the user namespace of that cluster
-        hostname         the pod's hostname
-        shm_size         the size of /dev/shm in bytes; 0 for none
-        default_sysctls  sysctls to set where possible
-        sysctls          the pod's sysctls, which must succeed
-        program          the contents of the pause executable
-        seccomp          its compiled seccomp filter
-        mark             the marker by which ``mk8s down`` finds the process
+    ``sync``.
     """
     try:
         launch.close_all_but(sync)
@@ -71,13 +61,13 @@ def main(spec: dict[str, Any], sync: Any) -> NoReturn:
             posix._exit(launch.EXIT_LAUNCH_FAILED)
 
 
-def _write_sysctls(spec: dict[str, Any], sync: Any) -> None:
-    for path, value in spec["default_sysctls"]:
+def _write_sysctls(spec: PauseSpec, sync: Any) -> None:
+    for path, value in spec["default_sysctls"].items():
         try:
             launch.write("/proc/sys/" + path, value)
         except OSError as error:  # /proc/sys is read-only in some containers; the pod did not ask for these
             wire.send(sync, {"note": launch.format_error(error)})
-    for path, value in spec["sysctls"]:
+    for path, value in spec["sysctls"].items():
         launch.write("/proc/sys/" + path, value)
 
 
@@ -102,7 +92,7 @@ def _create_namespaces(new: list[str], first_user: int, sync: Any) -> None:
     posix.setsid()
 
 
-def _enter_minimal_root(spec: dict[str, Any]) -> str:
+def _enter_minimal_root(spec: PauseSpec) -> str:
     """Pivot into a minimal read-only root for the pause process, and return its program's path."""
     mount("", "/", "", MS_REC | MS_PRIVATE)
     mount("pause", "/proc", "tmpfs", MS_NOSUID | MS_NODEV, "mode=755,size=64k")  # any directory that is always there

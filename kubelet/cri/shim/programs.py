@@ -18,13 +18,13 @@ from . import paths, private, syscalls
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any
+    from .specs import ContainerSpec
 
 _WALL = 0x40000000  # for waitpid: also a child that sends no SIGCHLD
 _ownerless: list[int] = []
 
 
-def add_ownerless_namespace(spec: dict[str, Any]) -> None:
+def add_ownerless_namespace(spec: ContainerSpec) -> None:
     """Give a container's spec the path of the user namespace that :func:`disown` needs, if it can use one.
 
     Call in the spawner, which makes it once and keeps it open.
@@ -39,7 +39,7 @@ def add_ownerless_namespace(spec: dict[str, Any]) -> None:
     spec["ownerless"] = f"/proc/{posix.readlink('/proc/self')}/fd/{_ownerless[0]}"
 
 
-def disown(spec: dict[str, Any], trees: dict[str, int]) -> set[str]:
+def disown(spec: ContainerSpec, trees: dict[str, int]) -> set[str]:
     """Give the files of these detached mounts no owner, and return the paths of the mounts for which that works.
 
     Nobody has a capability over a file without an owner, so even root gets only what its mode gives to others. That
@@ -88,7 +88,7 @@ def _namespace_without_owners() -> int:
         posix.waitpid(holder, _WALL)
 
 
-def private_paths(spec: dict[str, Any], disowned: set[str]) -> list[str]:
+def private_paths(spec: ContainerSpec, disowned: set[str]) -> list[str]:
     """Return the paths to mask: the private ones in the program directories that are not ``disowned``.
 
     Where the image has a file of its own, that covers the host's.
@@ -102,7 +102,7 @@ def private_paths(spec: dict[str, Any], disowned: set[str]) -> list[str]:
     return [path for path in found if not any(isfile(layer + path) for layer in layers)]
 
 
-def merge(spec: dict[str, Any], root: str, targets: dict[str, bool]) -> None:
+def merge(spec: ContainerSpec, root: str, targets: dict[str, bool]) -> None:
     """Make the image's own files, and any missing mount points, appear inside the host's program directories below the
     container's ``root``.
 
@@ -116,7 +116,7 @@ def merge(spec: dict[str, Any], root: str, targets: dict[str, bool]) -> None:
         _merge_directory(spec, root, path, [layer for layer in layers if _has_directory(layer, path)])
 
 
-def _make_placeholders(spec: dict[str, Any], root: str, targets: dict[str, bool]) -> str:
+def _make_placeholders(spec: ContainerSpec, root: str, targets: dict[str, bool]) -> str:
     """Create an overlay layer with an empty file or directory for each mount point in ``targets`` that is missing from
     a read-only directory. Return the layer's path, or "" if none is needed.
     """
@@ -169,7 +169,7 @@ def _has_directory(base: str, path: str) -> bool:
         posix.close(fd)
 
 
-def _merge_directory(spec: dict[str, Any], root: str, path: str, layers: list[str]) -> None:
+def _merge_directory(spec: ContainerSpec, root: str, path: str, layers: list[str]) -> None:
     """Make the contents that ``layers`` have at ``path`` visible in the container's ``root``.
 
     If the layers have only subdirectories there that the host has too, recurse into those. Otherwise mount an
@@ -188,7 +188,7 @@ def _merge_directory(spec: dict[str, Any], root: str, path: str, layers: list[st
             _merge_directory(spec, root, child, holders)
 
 
-def _mount_overlay(spec: dict[str, Any], root: str, path: str, layers: list[str]) -> None:
+def _mount_overlay(spec: ContainerSpec, root: str, path: str, layers: list[str]) -> None:
     """Cover ``path`` with a read-only overlay, then restore the program directories that were mounted below it."""
     below = [other for other in spec["programs"] if other.startswith(path + "/")]
     nested = {other: syscalls.open_tree(paths.by_descriptor(paths.inside(root, other))) for other in below}

@@ -18,7 +18,8 @@ from .syscalls import MS_BIND, MS_NODEV, MS_NOEXEC, MS_NOSUID, MS_PRIVATE, MS_RD
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from typing import Any
+
+    from .specs import ContainerSpec, OverlaySpec
 
 Trees = dict[str, int]
 
@@ -44,7 +45,7 @@ def sandbox_shm(sandbox: int) -> int:
         posix.close(own_namespace)
 
 
-def keep_peers(spec: dict[str, Any]) -> None:
+def keep_peers(spec: ContainerSpec) -> None:
     """Open a rootless container's ``Bidirectional`` volumes, and add them to the spec as ``peers``.
 
     Call before joining the pod's user namespace: a mount namespace that is made there has only slaves of the node's.
@@ -60,9 +61,9 @@ class Sources:
     ``private`` has the paths in ``programs`` that must be masked.
     """
 
-    root = -1  # the finished overlay, for a pod with users of its own
+    root: int  # the finished overlay; set only for a pod with users of its own
 
-    def __init__(self, spec: dict[str, Any]) -> None:
+    def __init__(self, spec: ContainerSpec) -> None:
         # A clone propagates as its original does at that moment.
         self.volumes: Trees = spec.get("peers") or _clone_volumes(spec, "BIDIRECTIONAL")
         mount("", "/", "", MS_REC | MS_SLAVE)
@@ -79,19 +80,19 @@ class Sources:
         self.private = programs.private_paths(spec, self.disowned)
 
 
-def _clone_volumes(spec: dict[str, Any], wanted: str) -> Trees:
+def _clone_volumes(spec: ContainerSpec, wanted: str) -> Trees:
     """Return the volumes from the node whose propagation is ``wanted``."""
     return {
-        target: _source(source, volume)
-        for source, target, _, propagation, volume in spec["mounts"]
-        if propagation == wanted and target not in spec["images"] and target not in spec["anonymous"]
+        each["target"]: _source(each["source"], each["volume"])
+        for each in spec["mounts"]
+        if each["propagation"] == wanted and each["target"] not in (*spec["images"], *spec["anonymous"])
     }
 
 
 def build(
-    spec: dict[str, Any], shm: int, sources: Sources | None, note: Callable[[str], None]
-) -> tuple[identity.Ids, int]:
-    """Build the container's root filesystem and pivot into it. ``shm`` is the pod's ``/dev/shm`` mount, or -1.
+    spec: ContainerSpec, shm: int | None, sources: Sources | None, note: Callable[[str], None]
+) -> tuple[identity.Ids, int | None]:
+    """Build the container's root filesystem and pivot into it. ``shm`` is the pod's ``/dev/shm`` mount, if any.
 
     Return the ids of the container's user, which come from the image's files and not from a volume over them, and the
     ``console`` for :func:`finish`.
@@ -113,25 +114,28 @@ def build(
     devices = dev.create(root, spec, shm, note)
     null = paths.beneath(devices, "null")  # opened now, since a volume may cover it
     dev.reopen_stdin(null)
-    _mask_private(root, sources.private, [normpath(mount[1]) for mount in spec["mounts"]], null)
+    _mask_private(root, sources.private, [normpath(each["target"]) for each in spec["mounts"]], null)
     for path in spec["hide"]:
         try:
             mounts.mask(root, path, null, "size=4k,mode=000")
         except PermissionError:
             if not any(path.startswith(directory + "/") for directory in sources.disowned):  # else nobody gets there
                 raise
-    for _, target, readonly, propagation, _ in sorted(spec["mounts"], key=lambda m: _depth(m[1])):
+    for each in sorted(spec["mounts"], key=lambda each: _depth(each["target"])):
+        target = each["target"]
         if target in spec["recursive_readonly"]:
             syscalls.make_readonly(sources.volumes[target], recursive=True)
-        _mount_volume(root, target, sources.volumes[target], readonly, propagation)
+        _mount_volume(root, target, sources.volumes[target], each["readonly"], each["propagation"])
     dev.create_links(devices)
-    console = dev.create_console(devices) if spec["tty"] else -1
+    console = dev.create_console(devices) if spec["tty"] else None
     # After the volumes, one of which may be the node's /proc or /sys.
     for path in spec["readonly_paths"]:
         mounts.make_readonly(root, path)
     for path in spec["masked"]:
         mounts.mask(root, path, null, "size=0")
     enter(root)
+    if not posix.access("/dev/null", posix.F_OK):  # runc fails here too
+        raise OSError(_ENOENT, "stat /dev/null: no such file or directory: mount the volume at /dev elsewhere")
     return (uid, gid, groups), console
 
 
@@ -151,20 +155,20 @@ def _depth(path: str) -> int:
     return normpath(path).lstrip("/").count("/")  # normpath keeps two leading slashes
 
 
-def finish(spec: dict[str, Any], console: int = -1) -> None:
+def finish(spec: ContainerSpec, console: int | None) -> None:
     """Mount the terminal on the descriptor ``console``, if there is one, and close that. Make the root read-only, if
     the spec asks for it.
 
     Call inside the new root, once the terminal and the working directory exist.
     """
-    if console >= 0:
+    if console is not None:
         mount(paths.by_descriptor(0), paths.by_descriptor(console), "", MS_BIND)
         posix.close(console)
     if spec["readonly"]:
         mounts.remount_readonly("/")
 
 
-def assemble(spec: dict[str, Any], sources: Sources, note: Callable[[str], None]) -> str:
+def assemble(spec: ContainerSpec, sources: Sources, note: Callable[[str], None]) -> str:
     """Mount the image as the container's root, add image volumes and anonymous volumes to ``sources``, and return the
     root's path. ``note(text)`` reports a warning.
 
@@ -174,7 +178,6 @@ def assemble(spec: dict[str, Any], sources: Sources, note: Callable[[str], None]
     directory = spec["directory"]
     root = directory + "/rootfs"
     sources.volumes |= images(spec)
-    spec = with_whiteouts(spec)
     overlay(spec, root, note)
     for number, path in enumerate(spec["anonymous"]):
         sources.volumes[path] = anonymous.create(root, path, f"{directory}/volume-{number}", spec["users"])
@@ -184,11 +187,6 @@ def assemble(spec: dict[str, Any], sources: Sources, note: Callable[[str], None]
         targets = {target: stat.S_ISDIR(posix.fstat(tree).st_mode) for target, tree in sources.volumes.items()}
         programs.merge(spec, root, {spec["cwd"]: True, **targets})
     return root
-
-
-def with_whiteouts(spec: dict[str, Any]) -> dict[str, Any]:
-    """Return the spec with the layers that apply its image's recorded deletions (see :mod:`.whiteouts`)."""
-    return spec | {"lower": whiteouts.add_layers(spec["layers"], spec["lower"], spec["directory"] + "/whiteouts")}
 
 
 def _mount_layers(target: str, flags: int, layers: str, lower: list[str], options: str) -> None:
@@ -214,13 +212,15 @@ def _escape(path: str) -> str:
     return path.replace("\\", "\\\\").replace(":", "\\:").replace(",", "\\,")
 
 
-def images(spec: dict[str, Any]) -> Trees:
+def images(spec: ContainerSpec) -> Trees:
     """Return the image volumes as detached mounts, keyed by target. Call in a private mount namespace."""
     mount_point = spec["directory"] + "/rootfs"
     trees = {}
     options = ",userxattr" if spec["mode"] == "user" else ""
-    for number, (target, (layers, names, path)) in enumerate(spec["images"].items()):
-        lower = whiteouts.add_layers(layers, names, f"{spec['directory']}/whiteouts-{number}")
+    for number, (target, image) in enumerate(spec["images"].items()):
+        layers = image["layers"]
+        path = image["path"]
+        lower = whiteouts.add_layers(layers, image["lower"], f"{spec['directory']}/whiteouts-{number}")
         # An overlay without an upper layer needs two lower ones, so the empty mount point is added as one.
         _mount_layers(mount_point, MS_RDONLY | MS_NODEV, layers, [*lower, mount_point], options)
         try:
@@ -232,13 +232,15 @@ def images(spec: dict[str, Any]) -> Trees:
     return trees
 
 
-def overlay(spec: dict[str, Any], root: str, note: Callable[[str], None]) -> None:
+def overlay(spec: OverlaySpec, root: str, note: Callable[[str], None]) -> None:
     """Mount the image's layers at ``root``, with a writable layer on top.
 
-    For an image without layers, the empty directory ``root`` serves as the lower layer.
+    The spec's ``lower`` gains the layers that apply the image's recorded deletions (see :mod:`.whiteouts`). For an
+    image without layers, the empty directory ``root`` serves as the lower layer.
 
     If the container's directory cannot hold an upper layer, a tmpfs is used and ``note(text)`` reports that.
     """
+    spec["lower"] = whiteouts.add_layers(spec["layers"], spec["lower"], spec["directory"] + "/whiteouts")
     options = ",userxattr" if spec["mode"] == "user" else ""
     # Such a container can create any device in /dev. Tools that build a chroot need that elsewhere too.
     creates_devices = spec["mode"] == "root" and not spec["users"] and spec["capabilities"] & _MKNOD
@@ -282,7 +284,7 @@ def inside(root: str, path: str) -> str:
     return paths.by_descriptor(paths.inside(root, path))
 
 
-def _mount_proc(root: str, spec: dict[str, Any], note: Callable[[str], None]) -> None:
+def _mount_proc(root: str, spec: ContainerSpec, note: Callable[[str], None]) -> None:
     target = mounts.ordinary_directory(root, "/proc")
     try:
         mount("proc", target, "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC)
@@ -294,7 +296,7 @@ def _mount_proc(root: str, spec: dict[str, Any], note: Callable[[str], None]) ->
         note("a new /proc is not allowed here: the container sees the processes of the host")
 
 
-def _mount_sys(root: str, spec: dict[str, Any]) -> None:
+def _mount_sys(root: str, spec: ContainerSpec) -> None:
     """Mount ``/sys`` and ``/sys/fs/cgroup``, read-only unless the container is privileged."""
     flags = MS_NOSUID | MS_NODEV | MS_NOEXEC | (0 if spec["privileged"] else MS_RDONLY)
     target = mounts.ordinary_directory(root, "/sys")
@@ -314,13 +316,14 @@ def _mount_sys(root: str, spec: dict[str, Any]) -> None:
     if not views:
         return
     mount_point = inside(root, _CGROUPS)
-    if views[0][1] == "cgroup2":
+    if views[0]["type"] == "cgroup2":
         mount("cgroup", mount_point, "cgroup2", flags)
         return
     mount("tmpfs", mount_point, "tmpfs", flags & ~MS_RDONLY, "mode=755,size=64k")
-    for name, fstype, controllers in views:
+    for view in views:
+        name = view["name"]
         hierarchy = mounts.create_mount_point(root, f"{_CGROUPS}/{name}", directory=True)
-        mount("cgroup", hierarchy, fstype, flags, controllers)
+        mount("cgroup", hierarchy, view["type"], flags, view["options"])
         if "," in name:  # cpu,cpuacct: programs look for each controller by its own name
             for controller in name.split(","):
                 posix.symlink(name, f"{inside(root, _CGROUPS)}/{controller}")

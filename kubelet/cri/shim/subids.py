@@ -12,7 +12,7 @@ from . import identity, paths
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any
+    from .specs import ContainerSpec
 
 ADVICE = "get subordinate ids with mk8s doctor --fix, then run mk8s down and mk8s up"
 _ERRORS = (b"invalid argument", b"operation not permitted", b"einval")
@@ -34,12 +34,7 @@ def failure(output: bytes) -> bytes:
     return b""
 
 
-def explains(output: bytes) -> bool:
-    """Whether a line of a container's output reports a failed change of owner, user or group."""
-    return bool(failure(output))
-
-
-def message(spec: dict[str, Any], line: bytes, *, is_root: bool) -> str:
+def message(spec: ContainerSpec, line: bytes, *, is_root: bool) -> str:
     """Return the status message, with the cures, of a container that exited after the :func:`failure` ``line``."""
     cause = "it failed to change an owner, user or group: without subordinate ids, a container has only one user."
     if not is_root:
@@ -72,7 +67,7 @@ def wanted_users(passwd: list[list[str]], line: str, command: str) -> list[tuple
     return quoted or numbered or mentioned or added
 
 
-def _passwd(spec: dict[str, Any]) -> list[list[str]]:
+def _passwd(spec: ContainerSpec) -> list[list[str]]:
     """Return the rows of ``/etc/passwd`` in the image's topmost layer that has one."""
     for layer in spec["lower"]:
         try:

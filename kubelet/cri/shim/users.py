@@ -18,7 +18,8 @@ from . import processes, rootfs, syscalls
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from typing import Any
+
+    from .specs import ContainerSpec
 
 COUNT = 1 << 16
 # The number of ranges. It excludes the host's own, the first, and ends at 2^31, as many programs treat ids as signed.
@@ -98,20 +99,21 @@ def _is_taken(first: int, holder: int) -> bool:
     return False
 
 
-def sources(spec: dict[str, Any], note: Callable[[str], None]) -> rootfs.Sources:
+def sources(spec: ContainerSpec, note: Callable[[str], None]) -> rootfs.Sources:
     """Prepare a container's idmapped mounts in a new mount namespace, and chdir to the mount point of its root."""
     syscalls.unshare(syscalls.CLONE_NEWNS)
     users = posix.open(f"/proc/{spec['sandbox']}/ns/user", posix.O_RDONLY | posix.O_CLOEXEC)
     prepared = rootfs.Sources(spec)
-    names = {target: source for source, target, *_ in spec["mounts"]}
+    names = {each["target"]: each["source"] for each in spec["mounts"]}
     owned = {path: tree for path, tree in prepared.programs.items() if path not in prepared.disowned}
     for mount_point, tree in (*prepared.volumes.items(), *owned.items()):
         _map(tree, users, names.get(mount_point, mount_point))
     layer_directories = set()
-    for directory, lower, *_ in ((spec["layers"], spec["lower"]), *spec["images"].values()):
+    for image in (spec, *spec["images"].values()):
+        directory = image["layers"]
         layer_directories.add(directory)
         # A layer in the user's cache is a symlink to a directory within its entry there.
-        links = filter(islink, (f"{directory}/{name}" for name in lower))
+        links = filter(islink, (f"{directory}/{name}" for name in image["lower"]))
         layer_directories.update(dirname(posix.readlink(link)) for link in links)
     for path in layer_directories:
         layers = syscalls.open_tree(path, recursive=False)

@@ -7,9 +7,10 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri.native import cgroups
-from minik8s.kubelet.cri.native.cgroups import Cgroups, Hierarchies
+from minik8s.kubelet.cri.native.cgroups import Cgroups
 from minik8s.kubelet.cri.shim import processes
 from minik8s.kubelet.criapi import LinuxResources, PodSandboxConfig, PodSandboxMetadata
+from minik8s.util.linux.cgroups import Hierarchies
 
 
 def test_cgroup_creation_survives_concurrent_removal_of_the_shared_root(

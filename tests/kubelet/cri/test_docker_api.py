@@ -31,6 +31,7 @@ from minik8s.kubelet.criapi import (
 )
 from minik8s.kubelet.images import progress
 from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
+from minik8s.util.linux.cgroups import Hierarchies
 
 POD = PodSandboxConfig(PodSandboxMetadata("pod", "uid", "default"), hostname="pod")
 TIME = "2026-01-01T00:00:0{}.000000000Z"
@@ -152,7 +153,7 @@ async def test_pod_with_limits_gets_a_cgroup_where_the_driver_allows(
     fake.cgroup_driver = driver
     monkeypatch.setenv("DBUS_SYSTEM_BUS_ADDRESS", f"unix:path={tmp_path}/no-bus")
     written = {}
-    hierarchies = cgroups.Hierarchies(1, dict.fromkeys(("cpu", "memory", "pids"), str(tmp_path)))
+    hierarchies = Hierarchies(1, dict.fromkeys(("cpu", "memory", "pids"), str(tmp_path)))
     monkeypatch.setattr(podcgroups, "detect", lambda: hierarchies)
     monkeypatch.setattr(cgroups, "_write", written.__setitem__)
     runtime._pod_cgroups = podcgroups.PodCgroups(str(tmp_path))

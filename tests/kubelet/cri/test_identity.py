@@ -31,7 +31,7 @@ def resolve(tmp_path):
     (tmp_path / "accounts").write_text(PASSWD)
     (tmp_path / "etc/passwd").symlink_to("/accounts")
     (tmp_path / "etc/group").write_text(GROUP)
-    return lambda user: identity.resolve(user, -1, [], strict=False, root=str(tmp_path))[:3]
+    return lambda user: identity.resolve(user, None, [], strict=False, root=str(tmp_path))[:3]
 
 
 @pytest.mark.parametrize(
@@ -63,4 +63,4 @@ def test_refused_users(resolve, user, message):
 @pytest.mark.parametrize("group", [-5, 2**31])
 def test_a_volumes_group_outside_the_range_is_refused(tmp_path, group):
     with pytest.raises(OSError, match=f"{group}: uids and gids must be in range"):
-        identity.resolve("0", -1, [group], strict=False, root=str(tmp_path))
+        identity.resolve("0", None, [group], strict=False, root=str(tmp_path))

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.remote import purge as remote
-from minik8s.kubelet.criapi import Device, LinuxResources, Mount, NamespaceMode, SecurityContext
+from minik8s.kubelet.criapi import Device, LinuxResources, Mount, NamespaceMode, RuntimeServiceError, SecurityContext
 from tests.imagecommand import main as images
 from tests.kubelet.cri.conftest import CONTAINERD, Node
 from tests.kubelet.images.samples import write_server_image
@@ -93,6 +94,21 @@ def cases(volume):
     }
 
 
+def refused(volume):
+    """Name -> fields of a container that does not start."""
+    return {
+        "empty-path": {"command": ["id"], "envs": [("PATH", "")]},
+        "relative-path": {"command": ["id"], "envs": [("PATH", "bin")], "working_dir": "/"},
+        "empty-dev": {"command": ["/bin/id"], "mounts": [Mount("/dev", f"{volume}/volume")]},
+    }
+
+
+async def refusal(node, sandbox, name, fields):
+    with pytest.raises(RuntimeServiceError) as error:
+        await node.run(sandbox, "", name, image=IMAGE, **fields)
+    return re.findall(r"not found in \$PATH|found relative to current directory|/dev/null: no such", str(error.value))
+
+
 async def observe(endpoint, place):
     volume = place / "volume"
     (volume / "volume").mkdir(parents=True)
@@ -109,7 +125,8 @@ async def observe(endpoint, place):
         config = node.sandbox_config(network=NamespaceMode.NODE, hostname="")
         node.sandbox_config = lambda: config
         sandbox = await runtime.run_pod_sandbox(config)
-        return {
+        refusals = {name: await refusal(node, sandbox, name, fields) for name, fields in refused(volume).items()}
+        return refusals | {
             name: (await node.output(sandbox, script, name, image=IMAGE, **fields)).splitlines()
             for name, (script, fields) in cases(str(volume)).items()
         }

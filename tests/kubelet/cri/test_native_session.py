@@ -7,7 +7,6 @@ import os
 import pytest
 
 from minik8s.kubelet.cri.native import session
-from minik8s.kubelet.criapi import RuntimeServiceError
 
 
 def ended_after(data: bytes, **options: bool) -> session.Session:
@@ -29,14 +28,6 @@ async def test_output_left_in_the_pipe_at_the_exit_is_delivered(monkeypatch: pyt
     await running.wait()
     await asyncio.sleep(0.01)  # a later timer than the session's own
     assert await output_of(running) == data
-
-
-async def test_attach_through_a_monitor_of_0_2_0_fails_only_if_it_may_have_dropped_output() -> None:
-    assert await output_of(ended_after(b"little", from_monitor=True, lossy=True)) == b"little"
-    full_pipe = bytes(1 << 16)
-    assert await output_of(ended_after(full_pipe, from_monitor=True)) == full_pipe
-    with pytest.raises(RuntimeServiceError, match="may be incomplete"):
-        await output_of(ended_after(full_pipe, from_monitor=True, lossy=True))
 
 
 @pytest.mark.parametrize(("written", "capacity"), [(100, 1 << 16), (1 << 16, 1 << 18)])

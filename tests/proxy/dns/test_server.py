@@ -15,7 +15,7 @@ from minik8s.proxy.dns import forwarder, message, server
 from minik8s.proxy.dns.forwarder import Forwarder
 from minik8s.proxy.dns.server import DnsServer
 from tests.ports import free_port
-from tests.proxy.dns.cluster import endpoint, endpoint_slice, headless, informer, port, zone, zone_of
+from tests.proxy.dns.cluster import endpoint, endpoint_slice, headless, port, zone, zone_of
 from tests.proxy.dns.resolver import Resolver, addresses
 from tests.waiting import stretched
 
@@ -161,10 +161,7 @@ async def test_upstream_timeout_returns_an_error_to_the_client(served: Served) -
 async def test_large_responses_are_truncated_over_udp_and_complete_over_tcp(served: Served) -> None:
     ports = [port("http", 80)]
     many = [endpoint(f"10.244.{i // 250}.{i % 250 + 1}") for i in range(1000)]
-    slices = informer("endpointslices", [endpoint_slice("many", many, ports)])
-    served.server._zone = type(served.server._zone)(
-        "cluster.local", OURS, informer("services", [headless("many", ports=ports)]), slices
-    )
+    served.server._zone = zone_of([headless("many", ports=ports)], [endpoint_slice("many", many, ports)])
     name = "many.default.svc.cluster.local"
     plain, larger = await served.ask(name), await served.ask(name, udp_len=4096)
     (whole,) = await served.ask_by_stream(name)
