@@ -56,7 +56,7 @@ def connect(
             root_dir=root_dir, pod_cidr=pod_cidr, image_dir=image_dir, hide=hide, log_limits=log_limits, cni=cni
         )
     if is_docker(endpoint):
-        from minik8s.kubelet.cri.docker import open_docker
+        from minik8s.kubelet.cri.docker.factory import open_docker
 
         return open_docker(
             endpoint,
@@ -71,7 +71,7 @@ def connect(
     if cni is not None:
         raise ValueError("--cni-conf-dir: a CRI runtime calls the CNI plugins itself, with its own configuration")
     if endpoint.startswith("unix:///"):
-        from minik8s.kubelet.cri.remote import open_remote
+        from minik8s.kubelet.cri.remote.factory import open_remote
 
         return open_remote(endpoint, root_dir=root_dir, pod_cidr=pod_cidr, log_limits=log_limits, hide=hide)
     raise ValueError(

@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Literal, NamedTuple, Protocol
 
 import orjson
 
@@ -179,6 +179,8 @@ class Archive:
     ``images`` lists its images. ``registered`` is true if their manifest digests can be recorded as repo digests,
     and false for Docker's format, whose manifests are synthesised here.
     """
+
+    is_registry: Literal[False] = False
 
     def __init__(self, files: Files) -> None:
         self._files = files

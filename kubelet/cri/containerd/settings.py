@@ -11,6 +11,7 @@ from pathlib import Path
 from minik8s.kubelet.cri.containerd import plugin, rootlessrunc, runchook
 from minik8s.kubelet.cri.remote.images import PAUSE
 from minik8s.kubelet.network import cnifiles
+from minik8s.util.host import statefile
 
 _MAX_SOCKET = 107 - len(".ttrpc")  # containerd has a second one beside it
 
@@ -151,6 +152,7 @@ def write(
     """Write containerd's configuration and plugins. ``agent``: it serves one node, whose kubelet is upstream's.
 
     With ``own_cni`` it calls the plugins that the user installs on that node, and not ours.
+    The scripts name this installation's files, so every start and upgrade writes them anew.
     """
     if len(os.fsencode(places.socket)) > _MAX_SOCKET:
         raise ValueError(f"{places.socket}: the path of containerd's socket may have {_MAX_SOCKET} bytes")
@@ -176,8 +178,8 @@ def write(
 
 
 def _write_script(path: Path, line: str) -> None:
-    path.write_text(f"#!/bin/sh\n{line}\n")
-    path.chmod(0o755)
+    """Replace a script atomically, since the shims of running containers keep calling it."""
+    statefile.write(path, os.fsencode(f"#!/bin/sh\n{line}\n"), mode=0o755, durable=False)
 
 
 def _is_closed(directory: str) -> bool:

@@ -64,10 +64,6 @@ class DockerImages:
         details = await self._inspect(image)
         return self._image(details) if details is not None else None
 
-    async def image_config(self, image: str) -> dict[str, Any]:
-        """Return what an image sets for its containers; empty if the engine lacks it."""
-        return (await self.for_container(image)).config
-
     async def pullable_id(self, image_id: str) -> str:
         """Return a container status's ``imageID`` as cri-dockerd does: by repository and digest, if it has those."""
         return _pullable_id(image_id, await self._find(image_id) or {})

@@ -1,12 +1,16 @@
-"""Chooses a sandbox's image, and makes sure that the engine has it."""
+"""Chooses a sandbox's image, and makes sure that the engine has it. Our own is built here, without a registry."""
 
 import asyncio
+import io
+import tarfile
 from typing import Any
 
-from minik8s.kubelet.cri.docker import hostnetwork, pause
+from minik8s.kubelet.cri.docker import hostnetwork
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.images import DockerImages
+from minik8s.kubelet.cri.pauseprogram import program
 
+_DEFAULT_IMAGE = "mk8s.local/pause:1"
 _HOST_NETWORK_IMAGE = "mk8s.local/pause:1-host-network"
 
 
@@ -28,7 +32,7 @@ class PauseImages:
         if self._custom and not joins_network:
             found = await self._images.image_status(self._custom)
             return {"Image": found.id if found else await self._images.pull_image(self._custom)}
-        name = _HOST_NETWORK_IMAGE if joins_network else pause.DEFAULT_IMAGE
+        name = _HOST_NETWORK_IMAGE if joins_network else _DEFAULT_IMAGE
         async with self._lock:
             found = await self._images.image_status(name)
             image_id = found.id if found else await self._build(name, joins_network)
@@ -37,6 +41,20 @@ class PauseImages:
 
     async def _build(self, name: str, joins_network: bool) -> str:
         architecture = (await self._engine.call("version"))["Arch"]
-        data = pause.image_tar(architecture, joins_namespace=joins_network)
+        data = _image_tar(architecture, joins_namespace=joins_network)
         await self._engine.call("import_image_from_data", data, repository=name)
         return str((await self._engine.call("inspect_image", name))["Id"])
+
+
+def _image_tar(architecture: str, *, joins_namespace: bool) -> bytes:
+    """Return a tar archive that contains only the pause executable for ``architecture``, for the engine to import as an
+    image.
+    """
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w") as archive:
+        binary = program(architecture, joins_namespace=joins_namespace)
+        info = tarfile.TarInfo("pause")
+        info.size = len(binary)
+        info.mode = 0o755
+        archive.addfile(info, io.BytesIO(binary))
+    return buffer.getvalue()

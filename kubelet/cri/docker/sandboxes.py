@@ -11,13 +11,14 @@ from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.docker import hostnetwork, objects
 from minik8s.kubelet.cri.docker.containers import Containers
 from minik8s.kubelet.cri.docker.engine import Engine
-from minik8s.kubelet.cri.docker.reattach import reattach
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.podfiles import hosts, of_host, resolv_conf
 from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError, SandboxState
 from minik8s.kubelet.network.interface import Network
-from minik8s.kubelet.network.pods import PodNetwork
+from minik8s.kubelet.network.namespaces import entered
+from minik8s.kubelet.network.pods import PodNetwork, link_name
 from minik8s.util.host import statefile
+from minik8s.util.linux.rtnetlink import Rtnetlink
 
 logger = logging.getLogger(__name__)
 
@@ -70,7 +71,7 @@ class Sandboxes:
                 if not hostnetwork.has_joined(details["State"]["Pid"]):
                     raise RuntimeServiceError("it is not in the node's current network namespace")
             elif isinstance(self.network, PodNetwork):
-                await reattach(self.network, sandbox_id, f"/proc/{details['State']['Pid']}/ns/net")
+                await _reattach(self.network, sandbox_id, f"/proc/{details['State']['Pid']}/ns/net")
         except RuntimeServiceError as error:
             logger.warning("stopping sandbox %s: %s", sandbox_id[:12], error)
             await self._containers.kill(sandbox_id)
@@ -151,3 +152,25 @@ class Sandboxes:
             (directory / name).unlink(missing_ok=True)
         if directory.exists():
             directory.rmdir()
+
+
+async def _reattach(network: PodNetwork, sandbox: str, namespace: str) -> None:
+    """Give a sandbox a new link with its old address, unless it has a link in this network namespace.
+
+    A kubelet in a container gets a new namespace at each start, while the engine keeps its pods running.
+    Raises :class:`RuntimeServiceError` if that fails, or if the sandbox has no address.
+    """
+    if not network.addresses_of(sandbox):
+        raise RuntimeServiceError("it has no address")
+    try:
+        with Rtnetlink() as node:
+            if node.link(link_name(sandbox)) is not None:
+                return
+        with entered(namespace):
+            inside = Rtnetlink()
+        with inside:
+            inside.delete_link("eth0")  # it lasts for as long as anything holds the node's previous namespace
+    except OSError as error:
+        raise RuntimeServiceError(f"cannot remove its old link: {error.strerror}") from error
+    address = await network.attach(sandbox, namespace, [])  # the network has restored its hostPorts already
+    logger.info("reattached sandbox %s at %s", sandbox[:12], address)

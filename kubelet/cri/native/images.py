@@ -8,7 +8,8 @@ image store.
 import hashlib
 from collections.abc import Awaitable, Callable, Iterable
 
-from minik8s.kubelet.cri.native.imagestore.store import HOST_LAYER, ImageFiles, ImageStore
+from minik8s.kubelet.cri.native.imagestore.layers import HOST_LAYER
+from minik8s.kubelet.cri.native.imagestore.store import ImageFiles, ImageStore
 from minik8s.kubelet.criapi import Image, ImageNotFound, Mount, RuntimeServiceError
 from minik8s.kubelet.images.host import HostLayer, programs
 

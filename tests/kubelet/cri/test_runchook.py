@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import shlex
 import tempfile
 from pathlib import Path
 from types import SimpleNamespace
@@ -41,3 +42,13 @@ async def test_the_hook_adds_the_agents_mounts_and_the_plugin_reaches_the_agent(
             agent.close()
     assert json.loads((tmp_path / "config.json").read_text())["mounts"] == [MOUNT, {"destination": "/proc"}]
     assert json.loads(answer)["msg"] == "the node has no podCIDR yet"
+
+
+def test_a_start_replaces_the_script_of_an_earlier_release(tmp_path_factory):
+    paths = settings.ContainerdPaths(tmp_path_factory.mktemp("c"))
+    paths.runc.write_text("#!/bin/sh\npython -I -S /gone/_runchook.py\n")
+    with paths.runc.open() as being_run:
+        settings.write(paths, "", agent=True)
+        assert "_runchook.py" in being_run.read()
+    [hook] = [word for word in shlex.split(paths.runc.read_text()) if word.endswith(".py")]
+    assert os.path.isfile(hook)

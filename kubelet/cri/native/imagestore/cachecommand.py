@@ -4,7 +4,7 @@ import argparse
 import sys
 
 from minik8s.images import imagecache
-from minik8s.kubelet.cri.native.imagestore import migration
+from minik8s.kubelet.cri.native.imagestore import migrations
 from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, existing, size_limit
 from minik8s.kubelet.cri.shim import private
 from minik8s.util.formats.sizes import megabytes
@@ -20,11 +20,11 @@ def _run(verb: str) -> None:
         raise imagecache.CacheError(f"the image cache is turned off: unset {imagecache.VARIABLE}, or name a directory")
     if verb == "prune":
         print(f"freed {megabytes(sum(cache.prune() for cache in existing()))}")
-        migration.remove_remains()
+        migrations.remove_remains()
         for listing in directory.glob(f"{private.FILE_PREFIX}*"):
             listing.unlink(missing_ok=True)
     elif verb == "migrate":
-        migration.migrate()
+        migrations.migrate()
     elif verb == "trim":
         for cache in existing():
             cache.trim(size_limit())

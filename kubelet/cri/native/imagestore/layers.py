@@ -21,10 +21,9 @@ from typing import TYPE_CHECKING
 from minik8s.api.pullcauses import PullCause
 from minik8s.images import imagecache, layerholds, layout
 from minik8s.images.manifest import MAX_DOCUMENT, Blob, InvalidImage, LayerTooLarge, hexadecimal
-from minik8s.kubelet.cri.native.imagestore import deletions, locks, migration, mounts, parents
-from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, LayerCache
+from minik8s.kubelet.cri.native.imagestore import deletions, locks, migrations, mounts, parents
+from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, LayerCache, mapping_of, size_limit
 from minik8s.kubelet.cri.native.imagestore.owners import Mappings, Owners, current_mapping
-from minik8s.kubelet.cri.native.imagestore.registry import Registry
 from minik8s.kubelet.cri.native.imagestore.seals import Seals
 from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images import host, progress
@@ -32,6 +31,7 @@ from minik8s.util.host import diskspace, programs, statefile, trees
 
 if TYPE_CHECKING:
     from minik8s.images.archive import Archive
+    from minik8s.kubelet.cri.native.imagestore.registry import Registry
 
 logger = logging.getLogger(__name__)
 
@@ -111,9 +111,9 @@ class LayerStore:
 
     async def fetch(self, source: "Registry | Archive", layers: Sequence[tuple[Blob, str]]) -> None:
         """Download and unpack, side by side, those of an image's ``(blob, diff id)`` that are not there yet."""
-        cache, limit = self._open_cache() if isinstance(source, Registry) else (None, 0)
+        cache, limit = self._open_cache() if source.is_registry else (None, 0)
         if cache and imagecache.needs_migration():
-            await asyncio.to_thread(migration.migrate)
+            await asyncio.to_thread(migrations.migrate)
         reserve = self.reserve()
         cache_reserve = _reserve(cache.directory) if cache else 0
         slots = asyncio.Semaphore(_PARALLEL_LAYERS)
@@ -125,7 +125,7 @@ class LayerStore:
                 has_owners = await self.is_whole(target.name) and await self._adapt(target.name) is Owners.RIGHT
                 is_own = target.exists() and not target.is_symlink()
                 if not has_owners or await self.needs_repair(target):
-                    if cache and not is_own and isinstance(source, Registry):
+                    if cache and not is_own and source.is_registry:
                         await self._fetch_cached(cache, source, blob, diff_id, cache_reserve)
                     else:
                         await self._fetch_own(source, blob, diff_id, reserve, may_keep=has_owners)
@@ -143,17 +143,15 @@ class LayerStore:
         if cache:
             await asyncio.to_thread(cache.trim, limit)
 
-    def _open_cache(self) -> "tuple[LayerCache | None, int]":
+    def _open_cache(self) -> tuple[LayerCache | None, int]:
         """Return the user's shared layers, if sharing is on and their directory can hold any, and their size limit."""
         if not self._uses_cache:
             return None, 0
-        from minik8s.kubelet.cri.native.imagestore import cache
-
         try:
             directory = imagecache.layer_directory()
             if directory is None:
                 return None, 0
-            limit = cache.size_limit()
+            limit = size_limit()
         except imagecache.CacheError as error:
             raise RuntimeServiceError(str(error)) from None
         try:
@@ -163,7 +161,7 @@ class LayerStore:
             logger.warning("cannot use the image cache %s (%s), so this cluster keeps its own layers: %s",
                            directory, error, remedy)  # fmt: skip
             return None, 0
-        return cache.LayerCache(directory), limit
+        return LayerCache(directory), limit
 
     async def _fetch_own(
         self, source: "Registry | Archive", blob: Blob, diff_id: str, reserve: int, *, may_keep: bool
@@ -184,7 +182,7 @@ class LayerStore:
             raise
 
     async def _fetch_cached(
-        self, cache: "LayerCache", registry: Registry, blob: Blob, diff_id: str, reserve: int
+        self, cache: LayerCache, registry: "Registry", blob: Blob, diff_id: str, reserve: int
     ) -> None:
         """Link to a layer in the cache, after downloading it if needed.
 
@@ -210,7 +208,7 @@ class LayerStore:
                         await _in_thread(fresh.remove)
             await _in_thread(lambda: self._link(cache, entry, name))
 
-    def _link(self, cache: "LayerCache", entry: "CachedLayer", name: str) -> None:
+    def _link(self, cache: LayerCache, entry: CachedLayer, name: str) -> None:
         """Make a cache's entry the layer ``name``. The store gets the records too, which a backup needs."""
         records = [
             self._seals.copy(name, entry.seals, entry.files.name),
@@ -247,9 +245,7 @@ class LayerStore:
 
     def _adopt_link(self, layer: Path) -> Owners:
         """Return whether a cached layer has our mapping. It is never adapted, since other clusters share it."""
-        from minik8s.kubelet.cri.native.imagestore import cache
-
-        return Owners.RIGHT if cache.mapping_of(layer) == current_mapping() else Owners.UNMAPPED
+        return Owners.RIGHT if mapping_of(layer) == current_mapping() else Owners.UNMAPPED
 
     async def needs_repair(self, layer: Path) -> bool:
         return self._repairs and not await asyncio.to_thread(self._seals.is_intact, layer)
@@ -373,7 +369,7 @@ def _require_room(directory: Path, blob: Blob, reserve: int) -> None:
 
 
 async def _unpack_into_cache(
-    cache: "LayerCache", entry: "CachedLayer", registry: Registry, blob: Blob, diff_id: str, reserve: int
+    cache: LayerCache, entry: CachedLayer, registry: "Registry", blob: Blob, diff_id: str, reserve: int
 ) -> bytes:
     """Download a layer, unless the cache has kept its archive, and unpack it into ``entry`` as :func:`_unpack` does."""
     await asyncio.to_thread(cache.trim, sys.maxsize, free=reserve + _EXPANSION * blob.size)

@@ -11,10 +11,10 @@ from minik8s.util.host import statefile
 
 
 class Mounted(NamedTuple):
-    """A layer under a container. ``identity`` tells its copies apart; it is empty if an earlier release mounted it."""
+    """A layer under a container. ``identity`` tells its copies apart."""
 
     name: str
-    identity: str = ""
+    identity: str = ""  # empty if stored by <= 0.5.0
 
     def may_be(self, copy: Path) -> bool:
         """Return whether this may be ``copy``, which is a store's layer or a set-aside one."""

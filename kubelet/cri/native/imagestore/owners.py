@@ -27,7 +27,7 @@ class Owners(enum.Enum):
     """Whether a layer's files have the owners that they can have under the current mapping."""
 
     RIGHT = enum.auto()
-    #: An earlier release unpacked the layer, and all of its files are root's. It may have had a single id.
+    #: The layer was stored by <= 0.4.0, and all of its files are root's. It may have had a single id.
     UNKNOWN = enum.auto()
     #: Files belong to ids that are no longer mapped. Only unpacking the layer again helps.
     UNMAPPED = enum.auto()

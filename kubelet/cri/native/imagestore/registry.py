@@ -13,22 +13,21 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, Literal, NamedTuple
+
+import httpx
 
 from minik8s.api.pullcauses import PullCause
 from minik8s.images.manifest import MAX_DOCUMENT, Blob, DigestMismatch, InvalidImage, document
 from minik8s.images.platforms import INDEXES, MANIFESTS
 from minik8s.images.references import DIGEST, Reference
+from minik8s.kubelet.cri.native.imagestore.hosts import Endpoint
 from minik8s.kubelet.cri.native.imagestore.responses import challenges, explanation, retry_after
 from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images import progress
+from minik8s.net import egress
 from minik8s.util.backoff import Backoff
 from minik8s.util.formats import gostructs
-
-if TYPE_CHECKING:
-    import httpx
-
-    from minik8s.kubelet.cri.native.imagestore.hosts import Endpoint
 
 _MAX_TOKEN = 1 << 20  # bytes of a token server's response
 _MAX_ERROR = 1 << 16  # bytes of an error response
@@ -54,7 +53,7 @@ class _Request(NamedTuple):
     """
 
     method: str
-    url: "httpx.URL"
+    url: httpx.URL
     headers: dict[str, str]
     credentials: dict[_Origin, dict[str, str]]
     limit: int = 0
@@ -64,7 +63,9 @@ class _Request(NamedTuple):
 class Registry:
     """The client for one pull from the registry of ``reference``; use as an asynchronous context manager."""
 
-    def __init__(self, reference: Reference, auth: dict[str, str] | None, endpoint: "Endpoint | None" = None) -> None:
+    is_registry: Literal[True] = True  # tells it from an archive, without importing either
+
+    def __init__(self, reference: Reference, auth: dict[str, str] | None, endpoint: Endpoint | None = None) -> None:
         """``endpoint``: a configured server to use instead of the reference's host."""
         self._reference = reference
         self._endpoint = endpoint
@@ -76,10 +77,6 @@ class Registry:
         self._query = ""
 
     async def __aenter__(self) -> "Registry":
-        import httpx  # 60 ms, paid only by nodes that pull
-
-        from minik8s.net import egress
-
         endpoint = self._endpoint
         # As in Docker, a loopback registry may have any certificate, or no TLS at all.
         tls = endpoint.tls() if endpoint is not None else not self._reference.local
@@ -99,8 +96,6 @@ class Registry:
         return self
 
     async def _scheme(self) -> str:
-        import httpx
-
         assert self._client is not None
         if not self._reference.local:
             return "https"
@@ -185,10 +180,6 @@ class Registry:
 
         Raises RuntimeServiceError after ``_ATTEMPTS`` consecutive attempts without progress.
         """
-        import httpx
-
-        from minik8s.net import egress
-
         partial.touch()
         furthest = 0
         stalled = 0
@@ -217,7 +208,7 @@ class Registry:
             if stalled:
                 await asyncio.sleep(_BACKOFF.delay(stalled - 1))
 
-    async def _save(self, response: "httpx.Response", blob: Blob, partial: Path) -> bool:
+    async def _save(self, response: httpx.Response, blob: Blob, partial: Path) -> bool:
         """Write the body to ``partial``; return whether the download is complete."""
         resumed = response.status_code == 206
         size = partial.stat().st_size if resumed else 0
@@ -234,7 +225,7 @@ class Registry:
         # Without a length, a cut connection looks like the end of the body.
         return size == blob.size or (not resumed and "content-length" in response.headers)
 
-    async def _request(self, method: str, url: str, headers: dict[str, str], limit: int = 0) -> "httpx.Response":
+    async def _request(self, method: str, url: str, headers: dict[str, str], limit: int = 0) -> httpx.Response:
         """Send a request, answering one authentication challenge of the registry, and one of each host that it
         redirects to. The caller closes the response.
         """
@@ -259,14 +250,10 @@ class Registry:
             others = {name: value for name, value in configured.items() if name.lower() != "authorization"}
             self._credentials[origin] = {**others, "Authorization": authorization}
 
-    async def _send(self, request: _Request) -> "httpx.Response":
+    async def _send(self, request: _Request) -> httpx.Response:
         """Send a request, retrying on throttling, server errors and transient network errors, and return the last
         response. A mirror is retried only on throttling.
         """
-        import httpx
-
-        from minik8s.net import egress
-
         # As in containerd, a failing mirror gives way to the next host at once.
         last_host = self._endpoint is None or not self._endpoint.mirror
         retried = (*_THROTTLED, *_SERVER_ERRORS) if last_host else _THROTTLED
@@ -293,7 +280,7 @@ class Registry:
             await asyncio.sleep(delay)
         raise AssertionError("unreachable")
 
-    async def _follow(self, request: _Request) -> "httpx.Response":
+    async def _follow(self, request: _Request) -> httpx.Response:
         """Follow redirects. Each origin gets its own credentials, so a CDN never sees the registry's."""
         assert self._client is not None
         url = request.url
@@ -308,15 +295,13 @@ class Registry:
             url = self._resolve(url, response.headers["location"])
         raise RuntimeServiceError(f"{request.url.host}: stopped after {_MAX_REDIRECTS} redirects")
 
-    def _resolve(self, base: "httpx.URL", text: str) -> "httpx.URL":
-        import httpx
-
+    def _resolve(self, base: httpx.URL, text: str) -> httpx.URL:
         try:
             return base.join(text)
         except (httpx.InvalidURL, ValueError) as error:
             raise RuntimeServiceError(f"{self._reference.host}: invalid URL: {error}") from None
 
-    async def _authenticate(self, unauthorized: "httpx.Response") -> str:
+    async def _authenticate(self, unauthorized: httpx.Response) -> str:
         """Return the Authorization header that answers the challenge of a 401 response, or "" if there is none.
 
         The login is the registry's: any other host is answered anonymously.
@@ -328,7 +313,7 @@ class Registry:
             return f"Bearer {await self._token(unauthorized.url, offered['bearer'], login)}"
         return _basic(login) if "basic" in offered else ""
 
-    async def _token(self, registry: "httpx.URL", challenge: dict[str, str], login: dict[str, str]) -> str:
+    async def _token(self, registry: httpx.URL, challenge: dict[str, str], login: dict[str, str]) -> str:
         """Fetch a bearer token from the challenge's realm; anonymously when ``login`` is empty."""
         realm = self._resolve(registry, challenge["realm"])
         if _grant(login) and realm.scheme != "https" and registry.scheme == "https":
@@ -345,7 +330,7 @@ class Registry:
         async with _closing(await self._send(last)) as response:
             return await self._read_token(response, realm)
 
-    async def _read_token(self, response: "httpx.Response", realm: "httpx.URL") -> str:
+    async def _read_token(self, response: httpx.Response, realm: httpx.URL) -> str:
         if not response.is_success:
             cause = PullCause.DENIED if self._is_refusal(response) else _status_cause(response)
             raise RuntimeServiceError(
@@ -358,11 +343,11 @@ class Registry:
             raise RuntimeServiceError(f"failed to authorize for {self._reference.name}: {realm} returned no token")
         return token
 
-    def _is_refusal(self, response: "httpx.Response") -> bool:
+    def _is_refusal(self, response: httpx.Response) -> bool:
         # OAuth 2 answers an expired grant with 400 (RFC 6749, 5.2).
         return response.status_code in (401, 403) or (response.status_code == 400 and bool(self._auth))
 
-    async def _check(self, response: "httpx.Response", missing: str) -> None:
+    async def _check(self, response: httpx.Response, missing: str) -> None:
         """Raise for an error status, with the registry's own explanation."""
         assert self._origin is not None
         if response.is_success:
@@ -378,7 +363,7 @@ class Registry:
         raise RuntimeServiceError(await _failure(response), pull_cause=_status_cause(response))
 
 
-def _status_cause(response: "httpx.Response") -> PullCause:
+def _status_cause(response: httpx.Response) -> PullCause:
     return PullCause.RATE_LIMITED if response.status_code == 429 else PullCause.OTHER
 
 
@@ -415,7 +400,7 @@ def _grant(login: dict[str, str]) -> dict[str, str]:
     return {}
 
 
-def _token_requests(realm: "httpx.URL", service: str, scopes: list[str], login: dict[str, str]) -> list[_Request]:
+def _token_requests(realm: httpx.URL, service: str, scopes: list[str], login: dict[str, str]) -> list[_Request]:
     """Return the ways to ask for a token, in order. A token server may know only Docker's GET or only OAuth's POST."""
     query = {"scope": scopes} | ({"service": [service]} if service else {})
     credentials = {_origin(realm): {"Authorization": _basic(login)}} if _basic(login) else {}
@@ -427,29 +412,25 @@ def _token_requests(realm: "httpx.URL", service: str, scopes: list[str], login: 
     return [post] if "refresh_token" in grant else [get, post]
 
 
-def _origin(url: "httpx.URL") -> _Origin:
+def _origin(url: httpx.URL) -> _Origin:
     return url.scheme, url.host, url.port
 
 
-def _same_origin(url: "httpx.URL", other: "httpx.URL") -> bool:
+def _same_origin(url: httpx.URL, other: httpx.URL) -> bool:
     return _origin(url) == _origin(other)
 
 
-async def _failure(response: "httpx.Response") -> str:
-    from minik8s.net import egress
-
+async def _failure(response: httpx.Response) -> str:
     url = response.url.copy_with(query=None)  # the query may hold a signature
     wait = f" (Retry-After: {response.headers['retry-after'][:40]})" if "retry-after" in response.headers else ""
     detail = await _explanation(response)
     return f"{response.request.method} {url}{egress.via(url)} answers {response.status_code}{wait}{detail}"
 
 
-async def _explanation(response: "httpx.Response") -> str:
+async def _explanation(response: httpx.Response) -> str:
     """Return the error message in a response's body, prefixed with ``": "`` for appending to our own message, or "" if
     it has none.
     """
-    import httpx
-
     try:
         text = explanation(await _read(response, _MAX_ERROR, "the error"))
     except (httpx.TransportError, InvalidImage):  # the status alone has to do
@@ -457,10 +438,8 @@ async def _explanation(response: "httpx.Response") -> str:
     return f": {text}" if text else ""
 
 
-async def _buffered(response: "httpx.Response", limit: int, description: str) -> "httpx.Response":
+async def _buffered(response: httpx.Response, limit: int, description: str) -> httpx.Response:
     """Read and close ``response``; return a copy whose body is in memory."""
-    import httpx
-
     async with _closing(response):
         body = httpx.ByteStream(await _read(response, limit, description))
     return httpx.Response(response.status_code, headers=response.headers, stream=body, request=response.request)
@@ -471,7 +450,7 @@ def _digest_of(file: Path) -> str:
         return "sha256:" + hashlib.file_digest(source, "sha256").hexdigest()
 
 
-async def _read(response: "httpx.Response", limit: int, description: str) -> bytes:
+async def _read(response: httpx.Response, limit: int, description: str) -> bytes:
     data = b""
     async for chunk in response.aiter_raw():
         data += chunk
@@ -481,7 +460,7 @@ async def _read(response: "httpx.Response", limit: int, description: str) -> byt
 
 
 @asynccontextmanager
-async def _closing(response: "httpx.Response") -> AsyncIterator["httpx.Response"]:
+async def _closing(response: httpx.Response) -> AsyncIterator[httpx.Response]:
     try:
         yield response
     finally:

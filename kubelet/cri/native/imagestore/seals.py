@@ -45,10 +45,10 @@ class Seals:
         return bool(self._read(layer.name)) and not self.is_intact(layer, reads_files=False)
 
     def _read(self, name: str) -> list[str]:
-        """Return a seal's two digests. The list is empty if the seal is damaged, or an older version made the layer."""
+        """Return a seal's two digests. The list is empty if the seal is damaged or missing."""
         try:
             digests = (self._folder / name).read_text(errors="replace").split()
-        except FileNotFoundError:
+        except FileNotFoundError:  # stored by <= 0.4.0
             return []
         return digests if [len(digest) for digest in digests] == [2 * hashlib.sha256().digest_size] * 2 else []
 

@@ -16,23 +16,20 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
-from urllib.parse import urlsplit
 
 from minik8s.images import layerholds, layout, platforms
 from minik8s.images.manifest import check_settings, configuration, manifest
 from minik8s.images.references import Reference, parse
 from minik8s.kubelet.cri.native.imagestore import mounts
 from minik8s.kubelet.cri.native.imagestore.index import REMEDY, Entry, ImageIndex, is_replaced, layer_names
-from minik8s.kubelet.cri.native.imagestore.layers import HOST_LAYER, LayerStore, layer_name
+from minik8s.kubelet.cri.native.imagestore.layers import LayerStore, layer_name
 from minik8s.kubelet.cri.native.imagestore.locks import locked
 from minik8s.kubelet.cri.native.imagestore.owners import Owners
-from minik8s.kubelet.cri.native.imagestore.registry import Registry
-from minik8s.kubelet.criapi import Image, ImageNotFound, RuntimeServiceError
-from minik8s.kubelet.images.logins import attempts
+from minik8s.kubelet.criapi import Image, RuntimeServiceError
 
 if TYPE_CHECKING:
     from minik8s.images.archive import Archive
-    from minik8s.kubelet.cri.native.imagestore.hosts import Endpoint
+    from minik8s.kubelet.cri.native.imagestore.registry import Registry
 
 logger = logging.getLogger(__name__)
 
@@ -113,8 +110,8 @@ class ImageStore:
             return None
         entry = self._index.entries()[image_id]
         config = entry["config"]
-        check_settings(config)  # older indexes hold those in another case unchecked
-        volumes = config.get("Volumes")  # older indexes hold it unchecked
+        check_settings(config)  # stored by <= 0.7.0: those in another case are unchecked
+        volumes = config.get("Volumes")  # stored by <= 0.4.0: unchecked
         return ImageFiles(
             id=image_id,
             layers=str(self._root / layout.LAYERS),
@@ -138,7 +135,7 @@ class ImageStore:
         """Return the size of each of these layers that a stored image has whole. An archive may omit those."""
         sizes: dict[str, int] = {}
         for entry in self._index.entries().values():
-            shares = [entry["size"] // len(entry["diff_ids"]) for _ in entry["diff_ids"]]  # older ones have the sum
+            shares = [entry["size"] // len(entry["diff_ids"]) for _ in entry["diff_ids"]]  # stored by <= 0.5.0
             sizes.update(zip(entry["diff_ids"], entry.get("sizes", shares), strict=True))
         held = {}
         for diff_id in sizes.keys() & diff_ids:
@@ -196,10 +193,10 @@ class ImageStore:
         return any(layer.is_lost(self.layers) for layer in self._mounted_by(container))
 
     def _mounted_by(self, container: str) -> list[mounts.Mounted]:
-        """Return a container's layers. An earlier release recorded only its images, which may have left the index."""
+        """Return a container's layers."""
         if (recorded := self._mounts.read(container)) is not None:
             return recorded
-        names: set[str] = set()
+        names: set[str] = set()  # stored by <= 0.5.0: only its images, which may have left the index
         with suppress(FileNotFoundError):  # it has no stored image, or has just gone
             for image_id in (self._root / layout.IN_USE / container).read_text().split():
                 entry = self._index.entries().get(image_id)
@@ -307,31 +304,21 @@ class ImageStore:
 
         Raises :class:`ImageNotFound` if the registry lacks it.
         """
-        from minik8s.kubelet.cri.native.imagestore import hosts
+        from minik8s.kubelet.cri.native.imagestore import mirrors  # with httpx: 60 ms, paid only by nodes that pull
 
         reference = parse(name)
-        mirrors, server = hosts.servers(reference)
         with self._pulling():
-            for mirror in mirrors:
-                try:
-                    # Never send the registry's credentials to a mirror.
-                    pull = partial(self._pull, reference, endpoint=mirror)
-                    return await attempts.with_logins(urlsplit(mirror.url).netloc, pull)
-                except RuntimeServiceError as error:
-                    logger.warning("mirror %s does not serve %s: %s", mirror.url, reference, error)
-            pull = partial(self._pull, reference, endpoint=server)
-            return await (pull(auth) if auth else attempts.with_logins(reference.name, pull))
+            return await mirrors.from_any(reference, partial(self._pull, reference), auth)
 
-    async def _pull(self, reference: Reference, auth: dict[str, str] | None, endpoint: "Endpoint | None") -> str:
-        """Pull from one endpoint. If the store already has the manifest's digest, only the name is recorded."""
-        async with Registry(reference, auth, endpoint) as registry:
-            tag_or_digest = reference.digest or reference.tag
-            digest = await registry.resolve(tag_or_digest)
-            image_id = self._index.find(f"{reference.name}@{digest}") if digest else None
-            if image_id and (content := await self._usable_content(image_id)):
-                self._index.record(image_id, reference, digest, content)
-                return image_id
-            return await self._fetch(registry, reference, digest or tag_or_digest)
+    async def _pull(self, reference: Reference, registry: "Registry") -> str:
+        """Pull from one server. If the store already has the manifest's digest, only the name is recorded."""
+        tag_or_digest = reference.digest or reference.tag
+        digest = await registry.resolve(tag_or_digest)
+        image_id = self._index.find(f"{reference.name}@{digest}") if digest else None
+        if image_id and (content := await self._usable_content(image_id)):
+            self._index.record(image_id, reference, digest, content)
+            return image_id
+        return await self._fetch(registry, reference, digest or tag_or_digest)
 
     async def _usable_content(self, image_id: str) -> Entry | None:
         """Return an image's index entry without its names, or None if the image is gone or needs repair."""
@@ -395,7 +382,7 @@ class ImageStore:
             platforms.check_configuration(config)
         settings, diff_ids = configuration(config, len(image_manifest.layers))
         layers = list(zip(image_manifest.layers, diff_ids, strict=True))
-        omitted = [] if isinstance(source, Registry) else [diff_id for blob, diff_id in layers if source.omits(blob)]
+        omitted = [] if source.is_registry else [diff_id for blob, diff_id in layers if source.omits(blob)]
         held = await self.held_layers(omitted)
         await self._layers.fetch(source, [(blob, diff_id) for blob, diff_id in layers if diff_id not in held])
         image_id = image_manifest.config.digest
@@ -439,6 +426,3 @@ class ImageStore:
             del images[image_id]
         needed = {name for entry in images.values() for name in layer_names(entry)}
         self._layers.sweep(needed, self._mounted())
-
-
-__all__ = ["HOST_LAYER", "ImageFiles", "ImageNotFound", "ImageStore", "layer_name"]

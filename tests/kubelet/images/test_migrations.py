@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.images import imagecache
 from minik8s.kubelet.cri.native.imagestore import cache, layers, seals
-from minik8s.kubelet.cri.native.imagestore.migration import migrate
+from minik8s.kubelet.cri.native.imagestore.migrations import migrate
 from minik8s.util.host import trees
 from tests.kubelet.images import sharing
 from tests.kubelet.images.registry_server import build, tar_of

@@ -1,4 +1,6 @@
-"""Checks the layers that release 0.5.0 has left in the user's cache directory, and moves them to the data directory.
+"""Converts what earlier releases have stored. Reads that only tolerate it are marked ``stored by <= RELEASE``.
+
+Release 0.5.0 left layers in the user's cache directory. They are checked, and moved to the data directory.
 
 At every moment each store's link leads to a whole layer, so containers keep starting, and the next call finishes what
 a killed one began. On one file system an entry is renamed, and containers that run on it follow. Across two it is
