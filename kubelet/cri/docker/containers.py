@@ -3,6 +3,8 @@
 import asyncio
 import logging
 import secrets
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import Any
 
 from minik8s.kubelet.cri.docker import objects, podman
@@ -109,16 +111,22 @@ class Containers:
         host_config = {"NetworkMode": "none", "OomScoreAdj": score}
         await self.run_once({**await self.pause_images.ensure(), "HostConfig": host_config})
 
-    async def run_once(self, config: dict[str, Any], seconds: float = 0) -> None:
-        """Start a container that is in no pod, give it ``seconds`` to exit, and remove it."""
+    @asynccontextmanager
+    async def trial(self, config: dict[str, Any]) -> AsyncIterator[str]:
+        """Create a container that is in no pod, yield its id, and remove it."""
         config = config | {"Labels": {objects.TYPE: "trial", **self.node_labels}}
         container_id = await self.create(f"mk8s_trial_{secrets.token_hex(8)}", config)
         try:
+            yield container_id
+        finally:
+            await self.remove(container_id)
+
+    async def run_once(self, config: dict[str, Any], seconds: float = 0) -> None:
+        """Start a container that is in no pod, give it ``seconds`` to exit, and remove it."""
+        async with self.trial(config) as container_id:
             await self._engine.call("start", container_id)
             if seconds:
                 await self.wait_for_exit(container_id, seconds)
-        finally:
-            await self.remove(container_id)
 
     async def update(self, container_id: str, limits: dict[str, Any]) -> None:
         if self._engine.is_podman:

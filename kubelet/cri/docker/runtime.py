@@ -11,10 +11,11 @@ from typing import Any
 import orjson
 
 from minik8s.kubelet import containerized, criapi
-from minik8s.kubelet.cri import apparmor, cdi, hostprograms
+from minik8s.kubelet.cri import apparmor, cdi, hostprograms, keyrings
 from minik8s.kubelet.cri.docker import objects, sessions
 from minik8s.kubelet.cri.docker.containers import Containers
 from minik8s.kubelet.cri.docker.engine import Engine
+from minik8s.kubelet.cri.docker.groups import ImageGroups
 from minik8s.kubelet.cri.docker.images import DockerImages
 from minik8s.kubelet.cri.docker.pauseimages import PauseImages
 from minik8s.kubelet.cri.docker.podcgroups import PodCgroups
@@ -58,8 +59,11 @@ class DockerRuntime:
         self._hide = hide
         node_labels = {objects.NODE: node_name, objects.ROOT_DIR: os.path.realpath(root_dir)}
         self._containers = Containers(engine, node_labels, PauseImages(engine, images, pause_image))
+        self._groups = ImageGroups(engine, self._containers)
         self._events = EventHub()
-        self._watcher = Watcher(engine, self._containers, self._events, log_limits or criapi.LogLimits())
+        self._watcher = Watcher(
+            engine, self._containers, self._events, log_limits or criapi.LogLimits(), self._state_dir
+        )
         self._sandboxes = Sandboxes(engine, self._containers, self._events, self._state_dir)
         self._pins = Pins(engine.endpoint)
         self._pod_cgroups = PodCgroups(root_dir)
@@ -206,8 +210,14 @@ class DockerRuntime:
             raise apparmor.refusal(config.security, "AppArmor is not enabled for the engine")
         if config.cdi_devices:  # most nodes have none
             config = cdi.inject(config)
+        config = keyrings.as_localhost(config, self._state_dir)
 
         image = await self._images.for_container(config.image)
+        security = config.security
+        if image.id and security.run_as_group is not None and not security.strict_groups:
+            found = await self._groups.of(image.id, objects.user(security, image.config.get("User") or ""))
+            groups = sorted({*security.supplemental_groups, *found})
+            config = replace(config, security=replace(security, supplemental_groups=groups))
         own_paths = image.own_program_paths
         programs = []
         if own_paths is not None:

@@ -4,6 +4,7 @@ import asyncio
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 from minik8s.kubelet import criapi
@@ -28,22 +29,29 @@ _EVENTS = {
 class Watcher:
     """Publishes to ``hub`` from :meth:`start` until :meth:`close`."""
 
-    def __init__(self, engine: Engine, containers: Containers, hub: EventHub, log_limits: criapi.LogLimits) -> None:
+    def __init__(
+        self, engine: Engine, containers: Containers, hub: EventHub, log_limits: criapi.LogLimits, state_dir: Path
+    ) -> None:
         self._engine = engine
         self._containers = containers
         self._events = hub
         self._log_limits = log_limits
-        self.oom_kills = oomkills.OomKills()
+        self.oom_kills = oomkills.OomKills(state_dir / "oom-kills")
         self._pumps: dict[str, LogPump] = {}
         self._starting: dict[str, asyncio.Event] = {}
         self._task: asyncio.Task[None] | None = None
         self._delayed_exit_events: set[asyncio.Task[None]] = set()
 
     async def start(self) -> None:
-        for entry in await self._containers.of_type("container"):
+        listed = await self._containers.of_type("container")
+        for entry in listed:
             if entry["State"] != "created":
                 await self.start_log_pump(entry["Id"])
-        since = int(time.time()) if self._engine.is_podman else 0  # Podman takes a moment to subscribe us
+        self.oom_kills.restore({entry["Id"] for entry in listed})
+        # Podman takes a moment to subscribe us. With Docker, the watch goes on where the replay ends.
+        since = int(time.time()) if self._engine.is_podman or listed else 0
+        if listed and not self._engine.is_podman:
+            await events.replay(self._engine.endpoint, self._containers.node_labels, ["oom"], self._on_event)
         actions = [*_EVENTS] if self._engine.is_podman else [*_EVENTS, *oomkills.CAUSES]
         watching = events.watch(
             self._engine.endpoint, self._containers.node_labels, actions, self._on_event, since=since

@@ -27,6 +27,7 @@ _ARCHITECTURES = {
 }
 _GO_NAMES = {"x86_64": {"amd64", "x86", "x32"}, "aarch64": {"arm64", "arm"}}
 _ARM_PRIVATE = 0xF0000  # ARM's private system calls start here, far above the others
+_X32 = 0x40000000  # x32 programs make x86_64's calls with this bit set, and other numbers for some
 _ACTIONS = {
     "SCMP_ACT_KILL": 0x00000000,
     "SCMP_ACT_KILL_THREAD": 0x00000000,
@@ -151,6 +152,11 @@ def _segments(entries: list[dict[str, Any]], default: int, column: int) -> list[
         leaf = leaves.get(start, newer if start > last else default)
         if leaf != segments[-1][1]:
             segments = [*segments, (start, leaf)] if start > segments[-1][0] else [(start, leaf)]
+    if column == 0 and default in (
+        _ACTIONS["SCMP_ACT_ALLOW"],
+        _ACTIONS["SCMP_ACT_LOG"],
+    ):  # or x32 would evade the rules
+        segments.append((_X32, _ERRNO | _ENOSYS))
     return segments
 
 

@@ -7,6 +7,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from minik8s.kubelet import criapi, sysctls
+from minik8s.kubelet.cri import keyrings
 from minik8s.kubelet.cri.native import plain
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
@@ -115,12 +116,24 @@ def _default_filter(capabilities: int) -> bytes:
     return compile_profile(default_profile(), os.uname().machine, capabilities)
 
 
+@lru_cache(1)
+def _keyrings_filter() -> bytes:
+    return compile_profile(keyrings.profile(), os.uname().machine, 0)
+
+
+def _plain_filter(security: criapi.SecurityContext) -> bytes:
+    """Return the filter of a plain process, which has its user's session keyring. It gets no other profile."""
+    return b"" if security.privileged or security.seccomp_profile in ("", "unconfined") else _keyrings_filter()
+
+
 def seccomp_filter(security: criapi.SecurityContext, capabilities: int) -> bytes:
     """Compile the container's seccomp profile to BPF; empty for unconfined and privileged containers."""
     profile = security.seccomp_profile
     if security.privileged or profile in ("", "unconfined"):
         return b""
     try:
+        if profile == keyrings.NAME:
+            return _keyrings_filter()
         if profile == "runtime/default":
             return _default_filter(capabilities)
         path = profile.removeprefix("localhost/")
@@ -272,6 +285,10 @@ def container_spec(
     capabilities = _capabilities(security, devices_limited)
     cwd = config.working_dir or image.working_dir
     folder = plain.private_folder(directory)
+    if sandbox.mode != "plain":
+        seccomp = seccomp_filter(security, capabilities)
+    else:  # a filter needs no_new_privs, as Landlock does; without that, the process has the user's files anyway
+        seccomp = _plain_filter(security) if landlock else b""
     return {
         "directory": directory,
         "mode": sandbox.mode,
@@ -303,10 +320,10 @@ def container_spec(
         **_identity(security, image, sandbox.mode),
         "capabilities": capabilities,
         "privileged": security.privileged,
-        "seccomp": b"" if sandbox.mode == "plain" else seccomp_filter(security, capabilities),
+        "seccomp": seccomp,
         "masked": [] if security.privileged else list(security.masked_paths),
         "readonly_paths": [] if security.privileged else list(security.readonly_paths),
-        "no_new_privs": security.no_new_privs,
+        "no_new_privs": security.no_new_privs or bool(landlock),
         "readonly": security.readonly_rootfs,
         "tty": config.tty,
         "stdin": config.stdin,

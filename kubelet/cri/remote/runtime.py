@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.kubelet import criapi, sysctls
-from minik8s.kubelet.cri import apparmor, cdi, hostprograms
+from minik8s.kubelet.cri import apparmor, cdi, hostprograms, keyrings
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.native.cgroups import POD_LIMITS, Cgroups, detect, detect_delegated
 from minik8s.kubelet.cri.pins import Pins
@@ -319,6 +319,7 @@ class RemoteRuntime:
             os.makedirs(os.path.dirname(log), mode=0o755, exist_ok=True)
         if config.cdi_devices and not self._supports_cdi:
             config = cdi.inject(config)
+        config = keyrings.as_localhost(config, self._state_dir)
         if config.devices and not has_root():
             config = bind_renamed_devices(config)
         own_paths = await self._images.own_program_paths(image)

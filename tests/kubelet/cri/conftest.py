@@ -151,8 +151,9 @@ def busybox(tmp_path_factory: pytest.TempPathFactory) -> Path:
     listed = subprocess.run([root / "bin" / "busybox", "--list"], capture_output=True, text=True, check=True)
     for applet in {*listed.stdout.split()} - {"busybox"}:
         (root / "bin" / applet).symlink_to("busybox")
-    (root / "etc" / "passwd").write_text("root:x:0:0:root:/root:/bin/sh\n")
-    (root / "etc" / "group").write_text("root:x:0:\n")
+    (root / "etc" / "passwd").write_text("root:x:0:0:root:/root:/bin/sh\nmember:x:303:303::/:/bin/sh\n")
+    (root / "etc" / "groups").write_text("root:x:0:\nextra:x:202:member\n")
+    (root / "etc" / "group").symlink_to("groups")
     with archive.open("wb") as target:
         folder.write(root, BUSYBOX, folder.Settings(cmd=["/bin/sh"], env=["PATH=/bin"]), target)
     return archive

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.kubelet.cri import keyrings
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.criapi import (
     ContainerState,
@@ -156,6 +157,17 @@ async def test_log_rotation_loses_no_lines(node: AnyNode) -> None:
     assert [text.rpartition(" ")[2] for file in files for _s, _t, text in texts(str(file))] == [
         str(n) for n in range(1, 301)
     ]
+
+
+async def test_the_keyrings_profile_is_applied_and_allows_a_user_namespace(node: AnyNode) -> None:
+    security = SecurityContext(seccomp_profile=keyrings.NAME)
+    script = "grep ^Seccomp: /proc/self/status | cut -f2; unshare -U echo unshared"
+    assert await node.output(await node.sandbox(), script, security=security) == "2\nunshared"
+
+
+async def test_run_as_group_keeps_the_groups_that_the_image_gives_the_user(node: AnyNode) -> None:
+    security = SecurityContext(run_as_user=303, run_as_group=8, supplemental_groups=[9])
+    assert (await node.output(await node.sandbox(), "id -G", security=security)).split() == ["8", "9", "202"]
 
 
 async def test_seccomp_profile_and_host_mounts_apply_to_the_container(node: AnyNode, tmp_path: Path) -> None:

@@ -233,3 +233,18 @@ async def test_the_engine_pulls_from_a_private_registry_with_the_pods_credential
             assert await images.image_status(id) is None
         finally:
             engine.close()
+
+
+async def test_an_oom_kill_is_learned_by_a_kubelet_that_was_down(node: DockerNode) -> None:
+    script = "while [ ! -e /tmp/go ]; do sleep 0.05; done; exec tail /dev/zero"
+    container = await node.run(await node.sandbox(), script, resources=LinuxResources(memory_limit_in_bytes=16 << 20))
+    await node.runtime.close()
+    await asyncio.to_thread(subprocess.run, ["docker", "exec", container, "touch", "/tmp/go"], check=False)
+
+    def has_event() -> bool:
+        past = ["docker", "events", "--since=1", "--until=0s", "--filter=event=oom", f"--filter=container={container}"]
+        return bool(subprocess.check_output(past))
+
+    eventually(has_event, "the engine's event")
+    await restarted(node)
+    assert Path(node.root_dir, "docker/oom-kills", container).exists()

@@ -391,11 +391,13 @@ async def test_read_only_mounts_are_recursive_only_on_request(docker):
 
 async def test_an_image_sets_the_user_but_no_health_check_and_no_compose_service(docker):
     fake, runtime, _ = docker
+    runtime._groups._known["sha256:1", "1000:7"] = [7, 9]
     fake.image = {"Config": {"User": "1000:5", "Labels": {"com.docker.compose.service": "pki"}}}
     config = ContainerConfig(ContainerMetadata("main"), "app", security=SecurityContext(run_as_group=7))
     await runtime.create_container("s", config, POD)
     created = fake.created[-1]
     assert created["User"] == "1000:7"
+    assert created["HostConfig"]["GroupAdd"] == ["7", "9"]
     assert created["Healthcheck"] == {"Test": ["NONE"]}
     assert created["Labels"]["com.docker.compose.service"] == ""
 

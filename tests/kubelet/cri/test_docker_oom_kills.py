@@ -31,8 +31,8 @@ def stopped_clock(monkeypatch):
     ],
 )
 @steady
-async def test_a_fresh_sigkill_waits_for_its_cause(status, cause, delay, reason, waited):
-    kills = oomkills.OomKills()
+async def test_a_fresh_sigkill_waits_for_its_cause(status, cause, delay, reason, waited, tmp_path):
+    kills = oomkills.OomKills(tmp_path)
     loop = asyncio.get_running_loop()
     status = exited(**status)
     loop.call_later(delay, kills.record, cause, "c")
@@ -40,8 +40,8 @@ async def test_a_fresh_sigkill_waits_for_its_cause(status, cause, delay, reason,
     assert (status.reason, loop.time()) == (reason, pytest.approx(waited, abs=0.01))
 
 
-async def test_an_oom_kill_is_remembered_until_the_container_is_removed():
-    kills = oomkills.OomKills()
+async def test_an_oom_kill_is_remembered_until_the_container_is_removed(tmp_path):
+    kills = oomkills.OomKills(tmp_path)
     before = exited(seconds_ago=3600)
     after = exited(seconds_ago=3600)
     kills.record("oom", "c")
@@ -49,3 +49,14 @@ async def test_an_oom_kill_is_remembered_until_the_container_is_removed():
     kills.forget("c")
     await kills.set_reason(after)
     assert (before.reason, after.reason) == ("OOMKilled", "Error")
+
+
+async def test_an_oom_kill_outlasts_the_kubelet_but_not_its_container(tmp_path):
+    earlier = oomkills.OomKills(tmp_path)
+    earlier.record("oom", "c")
+    earlier.record("oom", "removed")
+    later = oomkills.OomKills(tmp_path)
+    later.restore({"c"})
+    status = exited(seconds_ago=3600)
+    await later.set_reason(status)
+    assert (status.reason, [file.name for file in tmp_path.iterdir()]) == ("OOMKilled", ["c"])

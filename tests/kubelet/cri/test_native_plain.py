@@ -1,5 +1,6 @@
 """The native runtime and its shim with containers that are plain processes, which needs no privileges."""
 
+import errno
 import os
 import signal
 from pathlib import Path
@@ -8,10 +9,11 @@ from unittest.mock import AsyncMock, Mock
 import psutil
 import pytest
 
-from minik8s.kubelet.cri import connect, privileges
+from minik8s.kubelet.cri import connect, keyrings, privileges
 from minik8s.kubelet.cri.native.containers import signal_number
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.purge import purge
+from minik8s.kubelet.cri.native.seccomp import system_calls
 from minik8s.kubelet.cri.shim import landlock, launch, users
 from minik8s.kubelet.criapi import ContainerState, LinuxResources, NamespaceMode, RuntimeServiceError, SecurityContext
 from minik8s.kubelet.images import host
@@ -215,3 +217,11 @@ def test_the_first_id_beyond_a_user_namespace_is_refused(monkeypatch, mode, firs
     spec = dict.fromkeys(["user", "group", "groups", "strict_groups"])
     with pytest.raises(OSError, match=f"group {users.COUNT}: .* ids up to {users.COUNT - 1}"):
         launch._switch_user(spec | {"mode": mode, "users": first_id, "set_groups": True}, None, None)
+
+
+async def test_a_confined_process_cannot_reach_its_users_keyrings(plain):
+    keyctl = system_calls()["keyctl"][0 if os.uname().machine == "x86_64" else 2]
+    program = f"from ctypes import *; CDLL(None, use_errno=True).syscall({keyctl}, 0, -4, 0); print(get_errno())"
+    security = SecurityContext(seccomp_profile=keyrings.NAME)
+    said = await plain.output(await plain.sandbox(), f"python3 -SI -c '{program}'", security=security)
+    assert (said == str(errno.ENOSYS)) == landlock.is_available()
