@@ -63,8 +63,16 @@ def desired_spec(options: UpOptions, home: Home, stored: Spec | None) -> Spec:
         variables["MK8S_DOCKER_SOCKET"] = socket
     config = options.config.copy()
     config.compose = variables
-    size = {"nodes": options.nodes or 1, "etcd": options.etcd or 1, "apiservers": options.apiservers or 1}
-    return Spec(home.name, network=ComposeNetwork(), config=config, runtime="docker", endpoint=endpoint, **size)
+    return Spec(
+        home.name,
+        nodes=options.nodes or 1,
+        etcd=options.etcd or 1,
+        apiservers=options.apiservers or 1,
+        runtime="docker",
+        endpoint=endpoint,
+        network=ComposeNetwork(),
+        config=config,
+    )
 
 
 def _check(options: UpOptions) -> None:
