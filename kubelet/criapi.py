@@ -181,7 +181,7 @@ class SecurityContext:
     add_capabilities: list[str] = field(default_factory=list)
     drop_capabilities: list[str] = field(default_factory=list)
     no_new_privs: bool = False
-    seccomp_profile: str = ""  # runtime/default | unconfined (also "") | localhost/<absolute path>
+    seccomp_profile: str = ""  # runtime/default | keyrings/denied | unconfined (also "") | localhost/<absolute path>
     apparmor_profile: str = ""
     masked_paths: list[str] = field(default_factory=lambda: list(MASKED_PATHS))  # ignored for privileged containers
     readonly_paths: list[str] = field(default_factory=lambda: list(READONLY_PATHS))

@@ -235,7 +235,10 @@ class Options(Connecting, TlsOptions, Logging):
     kube_reserved: dict[str, int] = flag("", "the same for Kubernetes' components", read=_reservation)
     max_pods: int = flag(110, "maximum number of pods on this node")
     pod_max_pids: int = flag(-1, "maximum number of processes per pod; -1 means unlimited", sign="any")
-    seccomp_default: bool = flag(True, "RuntimeDefault for containers that name no seccomp profile; upstream: off")
+    seccomp_default: bool | None = flag(
+        None,
+        "RuntimeDefault for containers that name no seccomp profile; false: Unconfined; unset: deny only the keyrings",
+    )
     tls_cert_file: str = flag("", "certificate of the kubelet's server")
     tls_private_key_file: str = flag("", "private key of the kubelet's server")
     cert_dir: str = flag(

@@ -42,15 +42,16 @@ def fs_group(pod: v1.Pod) -> int | None:
 
 
 def security_context(
-    pod: v1.Pod, container: v1.Container, profiles: Path, *, seccomp_default: bool = True
+    pod: v1.Pod, container: v1.Container, profiles: Path, *, seccomp_default: bool | None = None
 ) -> SecurityContext:
     """Build a container's CRI security context.
 
     ``profiles`` is the directory of ``Localhost`` seccomp profiles. A container that names no seccomp profile gets
-    ``RuntimeDefault`` if ``seccomp_default`` is true, otherwise ``Unconfined``.
+    ``RuntimeDefault`` if ``seccomp_default`` is true, and ``Unconfined`` if it is false. If it is not set, the
+    container is denied only the keyrings of the machine's users (:mod:`kubelet.cri.keyrings`).
     """
     context = effective(pod, container)
-    seccomp = context.get("seccompProfile") or {"type": "RuntimeDefault" if seccomp_default else "Unconfined"}
+    seccomp = context.get("seccompProfile")
     unmasked = context.get("procMount") == "Unmasked"
     pod_context = pod["spec"].get("securityContext") or {}
     _check_selinux_level(pod_context)
@@ -69,7 +70,9 @@ def security_context(
         add_capabilities=list(capabilities.get("add") or []),
         drop_capabilities=list(capabilities.get("drop") or []),
         no_new_privs=context.get("allowPrivilegeEscalation") is False,
-        seccomp_profile=_seccomp(seccomp, profiles),
+        seccomp_profile=_seccomp(seccomp, profiles)
+        if seccomp
+        else _default_seccomp(pod, seccomp_default=seccomp_default),
         apparmor_profile=_annotated_apparmor(pod, container) or _apparmor(context.get("appArmorProfile")),
         masked_paths=[] if unmasked else _masked_paths(),
         readonly_paths=[] if unmasked else list(READONLY_PATHS),
@@ -103,6 +106,13 @@ def _thermal_throttle_paths() -> list[str]:
 
 def _masked_paths() -> list[str]:
     return [*MASKED_PATHS, *_thermal_throttle_paths()]
+
+
+def _default_seccomp(pod: v1.Pod, *, seccomp_default: bool | None) -> str:
+    if seccomp_default:
+        return "runtime/default"
+    has_own_users = pod["spec"].get("hostUsers") is False
+    return "keyrings/denied" if seccomp_default is None and not has_own_users else "unconfined"
 
 
 def _seccomp(profile: ReadOnlyObject, profiles: Path) -> str:

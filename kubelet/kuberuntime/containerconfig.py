@@ -42,7 +42,7 @@ class NodeSettings:
     memory_capacity: int = 1
     allocatable: dict[str, str] = field(default_factory=dict)
     pids_limit: int = 0  # per pod; 0 means unlimited
-    seccomp_default: bool = True
+    seccomp_default: bool | None = None
     cpus: Callable[[str, str], str] | None = None  # (pod UID, container name) -> cpuset, under the static policy
     cdi_devices: Callable[[v1.Pod, v1.Container], list[str]] = (
         lambda pod, container: []

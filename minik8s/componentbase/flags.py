@@ -73,7 +73,8 @@ def flag(
     """Declare a dataclass field as a flag.
 
     ``read`` parses the value, and the default too, and raises ValueError for bad input; without it the default's
-    type is the parser. ``name`` overrides the flag name derived from the field's. ``sign`` says which
+    type is the parser, and None stands for a boolean that is not set.
+    ``name`` overrides the flag name derived from the field's. ``sign`` says which
     numbers are accepted.
     """
     metadata = {
@@ -87,7 +88,7 @@ def flag(
     }
     if read is not None:
         return dataclasses.field(default_factory=lambda: read(default), metadata=metadata)
-    metadata["read"] = boolean if isinstance(default, bool) else type(default)
+    metadata["read"] = boolean if isinstance(default, bool | None) else type(default)
     return dataclasses.field(default=default, metadata=metadata)
 
 

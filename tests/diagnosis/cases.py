@@ -324,7 +324,7 @@ CASES = {
     "switches_user": (
         crashed, "chown: /data: Invalid argument", "open: /data: Invalid argument", "mk8s doctor --fix"),
     "seccomp": (
-        crashed, "unshare: unshare failed: Operation not permitted", "chown: Operation not permitted", "Unconfined"),
+        crashed, "add_key: Function not implemented", "unshare: Operation not permitted", "Unconfined"),
     "privilege": (
         crashed, "bind() to 0.0.0.0:80 failed (13: Permission denied)", "/data: Permission denied", "below 1024"),
     "file_permission": (

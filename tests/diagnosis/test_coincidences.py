@@ -31,7 +31,7 @@ def test_a_run_that_began_long_after_the_last_exit_is_no_crash_loop(gap, is_loop
 
 
 def test_seccomp_is_not_blamed_for_a_clean_exit():
-    assert "seccomp" not in rules(ask(crashed("unshare: unshare failed: Operation not permitted", end=ended(0))))
+    assert "seccomp" not in rules(ask(crashed("add_key: Function not implemented", end=ended(0))))
 
 
 @pytest.mark.parametrize(("names", "is_blamed"), [(["parts-1"], True), (["parts-0", "parts-1"], False)])

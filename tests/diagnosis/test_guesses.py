@@ -27,7 +27,7 @@ from tests.diagnosis.memory import (
     workload,
 )
 
-DENIED = "unshare: unshare failed: Operation not permitted"
+DENIED = "add_key: Function not implemented"
 NOT_FOUND = "ERROR no such file for order 7: not found"
 #: Advice with these words weakens security or deletes something.
 RISKY = re.compile(r"(?i)unconfined|capability|readOnly|automount|\bdelete |\ballow |0\.0\.0\.0\)|:null|gress rule")

@@ -18,7 +18,6 @@ grep ^Seccomp: /proc/self/status | cut -f2
 [ -n "$(ls /sys/firmware)" ] && echo saw the firmware
 [ -n "$(head -c 1 /proc/timer_list 2>/dev/null)" ] && echo saw the timers
 mount -t tmpfs none /tmp 2>/dev/null && echo mounted
-unshare -U true 2>/dev/null && echo had a user namespace
 mknod /dev/mine c MAJOR MINOR && (true < /dev/mine) 2>/dev/null && echo opened a device of the host
 echo end
 """

@@ -24,11 +24,12 @@ _DENIED = "permission denied|EACCES|operation not permitted"
 #: Calls that any user may make, but for the runtime's default seccomp profile.
 _FILTERED_CALLS = r"\b(unshare|clone3?|CLONE_NEWUSER|user ?namespace|userns|io_uring\w*|keyctl|add_key|personality)\b"
 _SECCOMP_DENIED = rf"{_FILTERED_CALLS}.*(not permitted|EPERM)|(not permitted|EPERM).*{_FILTERED_CALLS}"
+_KEYRING_DENIED = r"\b(keyctl\w*|add_key|request_key|keyring)\b.*(not implemented|ENOSYS)"
 
 
 def _has_default_seccomp(it: Container) -> bool:
     profile = it.security("seccompProfile")
-    is_default = not isinstance(profile, dict) or profile.get("type") == "RuntimeDefault"
+    is_default = isinstance(profile, dict) and profile.get("type") == "RuntimeDefault"
     return is_default and not it.security("privileged")
 
 
@@ -83,17 +84,18 @@ def sub_path(it: Container) -> Seen:
 
 
 @refinement(INFERRED)
-@says("{is_default:if}it names no seccomp profile, so minik8s applies RuntimeDefault, which denies this call")
+@says("{is_default:if}it names no seccomp profile, so minik8s denies it the keyrings of the machine's users")
 @says("its seccomp profile, RuntimeDefault, denies this call")
 @shows("{is_default:if}Kubernetes applies no profile to such a container")
 @advises("If the program is meant to make the call, set seccompProfile: {{type: Unconfined}} in its securityContext.")
 @risky
 def seccomp(it: Container) -> Seen:
     """The runtime's default seccomp profile denies a call that needs no capability."""
-    line = it.line(_SECCOMP_DENIED)
+    is_default = not it.security("seccompProfile") and not it.security("privileged")
+    line = it.line(_KEYRING_DENIED if is_default else _SECCOMP_DENIED)
     did_without = logs.is_tolerated(line) or (it.has_exited and it.ended.get("exitCode") == 0)
-    if line and not did_without and _has_default_seccomp(it):
-        yield seen(field="securityContext.seccompProfile", is_default=not it.security("seccompProfile"), log=[line])
+    if line and not did_without and (is_default or _has_default_seccomp(it)):
+        yield seen(field="securityContext.seccompProfile", is_default=is_default, log=[line])
 
 
 @refinement(INFERRED)

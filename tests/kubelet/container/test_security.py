@@ -4,6 +4,7 @@ import pytest
 
 from minik8s.kubelet.container.failures import CREATE_CONFIG, ContainerFailure
 from minik8s.kubelet.container.security import check_non_root, security_context
+from minik8s.kubelet.cri import keyrings
 from minik8s.kubelet.criapi import READONLY_PATHS, Image
 from tests.kubelet.making import container, pod
 
@@ -71,6 +72,8 @@ def test_pod_run_as_user_makes_a_root_image_acceptable() -> None:
     [
         (None, None, True, "runtime/default"),
         (None, None, False, "unconfined"),
+        (None, None, None, keyrings.NAME),
+        ({"type": "Unconfined"}, None, None, "unconfined"),
         ({"type": "Unconfined"}, None, True, "unconfined"),
         ({"type": "Unconfined"}, {"type": "RuntimeDefault"}, False, "runtime/default"),
         (None, {"type": "Localhost", "localhostProfile": "team/a.json"}, True, f"localhost/{PROFILES}/team/a.json"),
@@ -84,6 +87,10 @@ def test_seccomp_profile_precedence_is_container_pod_node_default(
         pod(own, securityContext={"seccompProfile": of_pod}), own, PROFILES, seccomp_default=default
     )
     assert found.seccomp_profile == profile
+
+
+def test_a_pod_with_users_of_its_own_is_unconfined_by_default():
+    assert security_context(pod(hostUsers=False), container(), PROFILES).seccomp_profile == "unconfined"
 
 
 @pytest.mark.parametrize("name", ["../secret", "a/../../b", "/etc/passwd", ""])
