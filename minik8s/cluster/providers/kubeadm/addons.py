@@ -95,6 +95,7 @@ class KubeadmAddons(Addons):
     async def restart(self, progress: Progress) -> None:
         config = Config.load(str(self.home.own_kubeconfig))._replace(server=plan.api_url(self.spec))
         async with Client(config, user_agent="mk8s-upgrade") as client:
+            await install([obj for obj in self.objects() if obj["kind"] == "ClusterRole"], client, progress)
             await _rollout_restart(client)
 
 

@@ -91,7 +91,7 @@ def dns(spec: Spec, build: PodBuilder, resolver: Object) -> list[Object]:
     )
     pod |= {**resolver, "serviceAccountName": "coredns", "priorityClassName": "system-cluster-critical"}
     rules = [
-        {"apiGroups": [""], "resources": ["services"], "verbs": ["list", "watch"]},
+        {"apiGroups": [""], "resources": ["namespaces", "services"], "verbs": ["list", "watch"]},
         {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list", "watch"]},
     ]
     ports = [{"name": name, "protocol": protocol, "port": port} for name, protocol, port in _DNS_PORTS]
