@@ -15,15 +15,11 @@ def refuse_old_release(provider: Handle) -> None:
     """Raise ClusterError if the cluster runs a release that is too old to be upgraded live. Call before any change."""
     if not provider.runs_too_old_release():
         return
-    home = provider.home
-    restart = f"{provider.stop_command}, then {provider.start_command}"
-    if home.clone:
-        restart = "docker compose up --build --wait"
     raise ClusterError(
-        f"cluster {home.name} runs a release of minik8s before {releases.PREVIOUS}, and this version can take over "
-        f"only from {releases.PREVIOUS}. Nothing was changed.\n"
+        f"cluster {provider.home.name} runs a release of minik8s before {releases.PREVIOUS}, and this version can "
+        f"take over only from {releases.PREVIOUS}. Nothing was changed.\n"
         f"To keep the pods running, go through {releases.PREVIOUS}: run that release's mk8s upgrade, then this one's.\n"
-        f"To restart the pods, with all data kept: {restart}"
+        f"To restart the pods, with all data kept: {provider.restart_command}"
     )
 
 

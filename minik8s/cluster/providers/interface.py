@@ -162,6 +162,11 @@ class Handle(ABC):
         return f"mk8s down --name {self.home.name}"
 
     @property
+    def restart_command(self) -> str:
+        """What stops the cluster, and starts it with this version."""
+        return f"{self.stop_command}, then {self.start_command}"
+
+    @property
     def shares_host_network(self) -> bool:
         """Whether the nodes and their pods lack networks of their own."""
         return False

@@ -116,6 +116,10 @@ class ComposeProvider(Provider):
     def stop_command(self) -> str:
         return "docker compose stop" if toolbox.serves_admin() else super().stop_command
 
+    @property
+    def restart_command(self) -> str:
+        return "docker compose up --build --wait" if self.is_clone else super().restart_command
+
     def is_running(self) -> bool:
         return self.stack.is_running()
 
