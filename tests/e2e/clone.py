@@ -76,16 +76,16 @@ class Clone:
         shutil.copytree(suites, self._packages, ignore=ours, copy_function=_link_or_copy, dirs_exist_ok=True)
 
     def check_out_previous_release(self):
-        self._check_out(PREVIOUS_RELEASE)
+        self.check_out(PREVIOUS_RELEASE)
 
     def pull(self):
         """Change the files to today's, as ``git pull`` does."""
-        self._check_out(self._today)
+        self.check_out(self._today)
 
     def _git(self, *arguments):
         return _git("--git-dir=.git", *arguments, folder=self.folder)  # named, it may have any owner
 
-    def _check_out(self, tree):
+    def check_out(self, tree):
         self._git("read-tree", "--reset", "-u", tree)
         for stamp, source in {"base": "pyproject.toml", "lock": "dependencies.lock"}.items():
             shutil.copy2(self.folder / source, self._venv / f".mk8s-{stamp}")

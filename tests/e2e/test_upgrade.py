@@ -11,12 +11,14 @@ import pytest
 
 from minik8s.kubeclient import Client, Config, InformerFactory
 from tests.e2e.clone import Clone, copy_work_tree, require_previous_release
-from tests.e2e.running import Running, eventually
+from tests.e2e.running import Running, deployment, eventually
 from tests.waiting import holds
 
 pytestmark = [pytest.mark.cluster, pytest.mark.binary("git", "kubectl")]
 
 _LONGEST = 600
+#: 0.6.0
+_OLDER_RELEASE = "7527c0b3"
 
 
 @dataclass
@@ -109,3 +111,31 @@ def test_busy_cluster_survives_an_upgrade_and_a_rollback(mine: Running, tmp_path
     kept = {found["metadata"]["name"] for found in mine.get("configmaps")["items"]}
     assert users.written <= kept, "what was acknowledged is there"
     assert app() == running
+
+
+def test_an_older_release_is_left_running_until_down_and_up(mine: Running, tmp_path: Path) -> None:
+    def mk8s(*arguments: str, code: int = 0) -> str:
+        command = [clone.folder / "mk8s", *arguments, "--name", mine.name]
+        done = subprocess.run(command, env=mine.environment, capture_output=True, text=True)
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def processes() -> dict[str, bytes]:
+        return {file.name: file.read_bytes() for file in (mine.home.spec_file, *mine.home.run.glob("*.pid"))}
+
+    require_previous_release()
+    copy_work_tree(tmp_path / "clone")
+    clone = Clone(tmp_path / "clone")
+    clone.check_out(_OLDER_RELEASE)
+    mk8s("up")
+    mine.apply(deployment("web", replicas=1))
+    mine.kubectl("rollout", "status", "deployment/web", timeout=300)
+    before = processes()
+
+    clone.pull()
+    for command in ("upgrade", "up"):
+        assert "Nothing was changed" in mk8s(command, code=1)
+    assert processes() == before
+    assert "stopped 1 pod" in mk8s("down")
+    mk8s("up")
+    assert eventually(lambda: mine.kubectl("exec", "deployment/web", "--", "echo", "up"), "web runs") == "up\n"

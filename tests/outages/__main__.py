@@ -57,7 +57,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.outages")
     start = parser.add_mutually_exclusive_group()
     start.add_argument("--topology", choices=TOPOLOGIES, default="stacked")
-    start.add_argument("--made-by", type=Path, metavar="MK8S", help="build it with this older launcher, and upgrade it")
+    start.add_argument(
+        "--made-by", type=Path, metavar="MK8S", help="build it with the previous release, and upgrade it"
+    )
     parser.add_argument("--seed", type=int, default=1, help="the first seed")
     parser.add_argument("--seeds", type=int, default=5, help="how many")
     parser.add_argument("--replace-all", action="store_true", help="replace all five machines, one by one, instead")

@@ -53,7 +53,7 @@ class Site:
         first.apply(*application.objects())
 
     def build_with(self, launcher: Path) -> None:
-        """Build the stacked topology with an earlier release's ``mk8s``, which admits machines only at the first."""
+        """Build the stacked topology with the previous release's ``mk8s``."""
         machines = [self.new_machine(role) for role in ("cp", *_JOINING)]
         for machine in machines:
             machine.launcher = launcher
