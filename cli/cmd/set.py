@@ -403,7 +403,7 @@ async def set_service_account(session: Session, options: SetServiceAccountOption
 
 
 class SetSelectorOptions(SetFlags, RecordFlags, ResourceVersionFlags):
-    """The command has no flags of its own."""
+    recursive: bool = flags.boolean("include the subdirectories of -f directories", default=True, short="R")
 
 
 @declare("set selector", SetSelectorOptions, usage="(-f FILENAME | TYPE NAME) EXPRESSIONS")

@@ -77,6 +77,7 @@ class WaitOptions(
     for_: list[str] = flags.string_array(
         "condition=NAME[=VALUE], jsonpath='{...}'[=VALUE], create or delete; repeat it to wait for all"
     )
+    recursive: bool = flags.boolean("include the subdirectories of -f directories", default=True, short="R")
     timeout: float = flags.duration("how long to wait (0: check once)", default="30s")
 
 

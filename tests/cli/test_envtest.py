@@ -128,6 +128,16 @@ def test_default_faults_are_those_of_watches_in_a_directory_of_their_own(tmp_pat
     assert '"rates": {"delay": null, "close": null, "expire": null}' in faulty
 
 
+def test_the_command_renews_a_script_of_0_7_0_in_its_place(tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    script = tmp_path / ".envtest/apiserver-faults-3c50ee03/kube-apiserver"
+    script.parent.mkdir(parents=True)
+    script.write_text('#!/bin/sh\n# Written by mk8s envtest.\nexec python -P -m minik8s.cli.envtest._faults "$@"\n')
+    assert root.run("envtest", ["--faults"]) == 0
+    assert capsys.readouterr().out == f"{script.parent}\n"
+    assert " -m minik8s.cli.envtest.faults " in script.read_text()
+
+
 @pytest.mark.parametrize(
     ("flags", "message"),
     [

@@ -10,7 +10,9 @@ from typing import Any
 import pytest
 
 from minik8s.cli.__main__ import main
+from minik8s.cli.flags import parse
 from minik8s.cli.printers import printing
+from minik8s.cli.registry import load
 from minik8s.cli.resource import manifests
 from minik8s.cli.util.errors import CliError
 from minik8s.testing import objects
@@ -157,3 +159,13 @@ def test_config_unset_removes_whole_entries_and_fields_whatever_their_names(mk8s
 
 def test_diff_does_not_report_a_bad_flag_as_a_difference(mk8s: Any) -> None:
     assert "unknown flag" in mk8s("diff --nothing", 2)
+
+
+@pytest.mark.parametrize(("flags", "names"), [([], ["deep", "top"]), (["--recursive=false"], ["top"])])
+@pytest.mark.parametrize("command", ["wait", "set selector"])
+def test_wait_and_set_selector_include_subdirectories(command, flags, names, tmp_path):
+    (tmp_path / "more").mkdir()
+    for path in (tmp_path / "top.yaml", tmp_path / "more/deep.yaml"):
+        path.write_text(f"{{apiVersion: v1, kind: Service, metadata: {{name: {path.stem}}}}}")
+    options = parse(load(command).options_type, ["-f", str(tmp_path), *flags])
+    assert [manifest["metadata"]["name"] for _, manifest in manifests.named(options)] == names

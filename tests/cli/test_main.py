@@ -62,7 +62,7 @@ def test_every_command_has_help_and_an_implementation(capsys: pytest.CaptureFixt
 
 
 #: Flags that some of our commands have and kubectl's lack or hide; and flags whose default differs.
-MORE, OTHERWISE = {"kustomize", "record", "selector"}, {"recursive", "address"}
+MORE, OTHERWISE = {"kustomize", "record", "selector"}, {"address"}
 
 
 #: kubectl's flags that we lack, by command. The documentation lists them.

@@ -30,7 +30,6 @@ DIFFERENCES = (
     Difference("^scale (?=.*--dry-run=server).*--record", "", "fewer", "kubectl records despite the dry run"),
     Difference("^taint node [a-z ]+ a=.*--(all|selector)=", "", _ALL, "kubectl ignores the names, and taints other nodes"),
     Difference("^create .*--edit(?=.*--selector)", "", _ALL, "kubectl ignores the selector"),
-    Difference(r"^(set selector|wait) -f \w+/app (?!.*--recursive)", "", _ALL, "here kubectl is recursive by default"),
     Difference("^edit .*--save-config", "", ".managedFields", "kubectl saves them in the annotation"),
     Difference("^diff ", "", ".metadata", "kubectl's dry run has a resourceVersion, and fails if the object keeps changing"),
     # kubectl offers these flags, but ignores them or fails. They have always worked here.

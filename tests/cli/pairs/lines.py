@@ -223,7 +223,7 @@ _VALUES = {
     "password": "new", "token": "new | !", "username": "new", "config view output": "json | !yaml | !bad",
     "allowlist-entry": "command=a | !bad", "appendarg": "a", "prependarg": "b", "kuberc set command": "delete",
     "option": "output=json | !bad", "policy": "DenyAll", "section": "!bad", "config get-contexts output": "name | !bad",
-    "kuberc view output": "json | !bad",
+    "kuberc view output": "json | !bad", "wait recursive": "true", "set selector recursive": "true",
 }  # fmt: skip
 _GLOBAL_VALUES = {
     "as": "jane", "as-group": "a --as=jane | !a", "as-uid": "1 --as=jane | !1", "as-user-extra": "a=b --as=jane | !a=b",
@@ -296,8 +296,10 @@ def _flags(command):
     alone = []
     is_offline = command.startswith(("config", "kuberc", "kustomize", "plugin")) and command != "config set-context"
     namespace = [] if is_offline else [GlobalOptions.namespace]  # the only global flag that selects
-    own = declared_flags(load(command).options_type, beyond=GlobalOptions)
-    declared = declared_flags(GlobalOptions) if command == OVER_TLS else [*own, *namespace]
+    if command == OVER_TLS:
+        declared = declared_flags(GlobalOptions)
+    else:
+        declared = [*declared_flags(load(command).options_type, beyond=GlobalOptions), *namespace]
     known = _GLOBAL_VALUES if command == OVER_TLS else _VALUES
     for flag in declared:
         if flag.name in _OURS.get(command, ()):
