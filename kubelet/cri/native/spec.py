@@ -26,7 +26,6 @@ from minik8s.kubelet.cri.shim.specs import (
     ImageVolume,
     Mount,
     PauseSpec,
-    UserSpec,
 )
 from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
 from minik8s.kubelet.images.host import listings_directory
@@ -240,18 +239,8 @@ def _capabilities(security: criapi.SecurityContext, devices_limited: bool) -> in
     return capabilities
 
 
-def _identity(security: criapi.SecurityContext, image: ImageFiles, mode: str) -> UserSpec:
-    """Return the launch spec's keys for the user and groups."""
-    user = security.run_as_username or image.user
-    if security.run_as_user is not None:
-        user = str(security.run_as_user)
-    return {
-        "user": user,
-        "group": security.run_as_group,
-        "groups": list(security.supplemental_groups),
-        "set_groups": mode == "root" or (mode == "user" and other_users() > 0),
-        "strict_groups": security.strict_groups,
-    }
+def _user(security: criapi.SecurityContext, image: ImageFiles) -> str:
+    return (security.run_as_username or image.user) if security.run_as_user is None else str(security.run_as_user)
 
 
 def container_spec(
@@ -317,7 +306,11 @@ def container_spec(
         "args": command(config, image),
         "env": environment(config, image, pod.hostname),
         "cwd": plain.working_directory(cwd, folder) if sandbox.mode == "plain" else cwd or "/",
-        **_identity(security, image, sandbox.mode),
+        "user": _user(security, image),
+        "group": security.run_as_group,
+        "groups": list(security.supplemental_groups),
+        "set_groups": sandbox.mode == "root" or (sandbox.mode == "user" and other_users() > 0),
+        "strict_groups": security.strict_groups,
         "capabilities": capabilities,
         "privileged": security.privileged,
         "seccomp": seccomp,

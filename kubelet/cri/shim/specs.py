@@ -49,15 +49,7 @@ class OverlaySpec(Layers):
     capabilities: int  # a bit mask
 
 
-class UserSpec(TypedDict):
-    user: str  # a name, a uid or USER:GROUP
-    group: int | None  # runAsGroup
-    groups: list[int]
-    strict_groups: bool  # whether to leave out the user's groups in the image
-    set_groups: bool  # whether more than one id is available. If not, see singleuser
-
-
-class ContainerSpec(OverlaySpec, UserSpec):
+class ContainerSpec(OverlaySpec):
     # Namespaces and cgroups
     sandbox: int  # the pid of the pause process
     join: list[str]  # its namespaces to join
@@ -85,6 +77,13 @@ class ContainerSpec(OverlaySpec, UserSpec):
     folder: str  # its home and temporary directory
     landlock: list[tuple[str, int]]  # each path that it may use, with the rights; empty if it is not confined
     confine_signals: bool  # whether it may signal only its own container
+
+    # The user
+    user: str  # a name, a uid or USER:GROUP
+    group: int | None  # runAsGroup
+    groups: list[int]
+    strict_groups: bool  # whether to leave out the user's groups in the image
+    set_groups: bool  # whether more than one id is available. If not, see singleuser
 
     # The process
     args: list[str]
