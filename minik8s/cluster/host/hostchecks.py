@@ -33,7 +33,6 @@ from minik8s.cluster.host.remedies import Command
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import disk
 from minik8s.cluster.state import home as homes
-from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, Rootless
 from minik8s.net import httpproxy, resolvconf
 from minik8s.util import optional
@@ -553,12 +552,3 @@ def warn(host: Host, earlier: dict[str, Finding], progress: Progress) -> dict[st
     for line in lines:
         progress.note(line)
     return failures
-
-
-def preflight(spec: Spec, why_not: str, progress: Progress, *, accept_less: bool) -> None:
-    """Run the host checks and print each limitation found. Raises ClusterError if any is fatal.
-
-    :class:`Host` explains ``why_not`` and ``accept_less``.
-    """
-    host = Host(spec, why_not, accept_less)
-    warn(host, require(host), progress)

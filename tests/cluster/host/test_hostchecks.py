@@ -390,8 +390,10 @@ def test_the_sysctl_as_printed_allows_user_namespaces_now_and_after_a_boot(mk8s_
 
 def test_a_plain_user_gets_one_line_of_warning(python_on):
     code = (
-        "from minik8s.cluster.host.hostchecks import Progress, Spec, preflight;"
-        "preflight(Spec.from_dict(dict(name='one', rootless=True, iptables=False)), '', Progress(), accept_less=False)"
+        "from minik8s.cluster.host.hostchecks import Host, Progress, require, warn;"
+        "from minik8s.cluster.state.spec import Spec;"
+        "host = Host(Spec.from_dict(dict(name='one', rootless=True, iptables=False)), '', False);"
+        "warn(host, require(host), Progress())"
     )
     _, said = python_on("nobody; no_nftables; hide iptables newuidmap", "-c", code)
     [line] = said.splitlines()

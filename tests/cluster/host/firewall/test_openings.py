@@ -11,9 +11,9 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks
+from minik8s.cluster.host.findings import Host
 from minik8s.cluster.host.firewall import monitor, openings, packetfilter
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.util.linux import rulewatch
@@ -331,7 +331,7 @@ def test_a_firewall_that_drops_loopback_is_refused_with_a_command_that_fixes_it(
     monkeypatch.setattr(openings, "_PROBE_SECONDS", 0.1)
     load(command, rules)
     with pytest.raises(ClusterError, match=r"the firewall blocks connections to 127\.0\.0\.1") as raised:
-        hostchecks.preflight(spec, "", Progress(quiet=True), accept_less=False)
+        hostchecks.require(Host(spec, "", False))
     run("sh", "-c", str(raised.value).partition("fix: ")[2].replace("sudo ", ""))
     monkeypatch.undo()
     assert openings.connects("127.0.0.1")
