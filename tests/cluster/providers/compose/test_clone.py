@@ -14,6 +14,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.compose import toolbox
 from minik8s.cluster.providers.compose.project import OVERRIDE, Project
 from minik8s.cluster.providers.compose.restore import ProjectRestore
+from minik8s.cluster.providers.compose.stack import Stack
 from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE
 from minik8s.cluster.state.home import Home
 
@@ -47,6 +48,7 @@ def compose(monkeypatch):
     monkeypatch.setattr(Project, "containers", lambda _: dict.fromkeys(SERVICES, RUNNING))
     monkeypatch.setattr(Project, "require_compose", Mock())
     monkeypatch.setattr(Project, "compose", command := Mock())
+    monkeypatch.setattr(Stack, "running_releases", lambda _: [version("minik8s")])
     monkeypatch.setattr(StartWatch, "require_writable", Mock())
     return command
 
