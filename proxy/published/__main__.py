@@ -61,7 +61,7 @@ def _parse_mappings(text: str) -> tuple[Way, ...]:
 class Options(Serving, Logging):
     ways: tuple[Way, ...] = flag(
         "",
-        "comma-separated protocol:address:port:node:port mappings; append +node:port to balance, |node:port to fall back",
+        "comma-separated protocol:address:port:node:port mappings; +node:port balances, |node:port is a fallback",
         name="publish",
         read=_parse_mappings,
     )

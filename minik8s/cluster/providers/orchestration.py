@@ -21,6 +21,8 @@ class Orchestrator(ABC):
 
     #: Its name in a sentence.
     title: str
+    #: The value of ``--provider`` that selects it.
+    provider: str
 
     @abstractmethod
     def is_possible(self, options: UpOptions) -> bool:

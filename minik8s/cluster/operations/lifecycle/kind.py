@@ -61,8 +61,8 @@ class KindCluster(ClusterConfigFile):
             config = ClusterConfig(kind={"name": self.name, "directory": home.name, "host-paths": "node"})
             options = UpOptions(home.name, provider=provider or None, config=config)
             try:
-                if placement.choose(options, None, progress):
-                    up(replace(options, provider="compose"), progress, self)
+                if orchestrator := placement.choose(options, None, progress):
+                    up(replace(options, provider=orchestrator.provider), progress, self)
                 else:
                     self._apply_defaults(registry)
                     up(replace(options, kubernetes_version=self._version, system_pods=_system_pods()), progress, self)

@@ -194,7 +194,8 @@ def _republish(spec: Spec, progress: Progress) -> None:
     moved: dict[tuple[str, str, int], int] = {}
     for index, mapping in enumerate(published):
         if mapping.listener not in moved:
-            new_port = moved[mapping.listener] = ports.choose(mapping.port, taken)
+            new_port = ports.choose(mapping.port, taken)
+            moved[mapping.listener] = new_port
             taken.add(new_port)
             target = f"port {mapping.node_port} of {mapping.node}"
             progress.note(f"host port {mapping.port} is the original's: {target} is published on {new_port}")

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 class ComposeOrchestrator(Orchestrator):
     title = "Compose"
+    provider = "compose"
 
     def is_possible(self, options: UpOptions) -> bool:
         return provision.is_possible(options)
