@@ -7,7 +7,7 @@ import orjson
 from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import v1
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.kubelet import loglinks, unwanted
+from minik8s.kubelet import unwanted
 from minik8s.kubelet.container import failures, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.container.resources import limits
@@ -21,6 +21,7 @@ from minik8s.kubelet.criapi import (
     RuntimeServiceError,
 )
 from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.kuberuntime import loglinks
 from minik8s.kubelet.kuberuntime.actions import ContainerToKill
 from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff
 from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder

@@ -9,15 +9,16 @@ import orjson
 
 from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import v1
-from minik8s.kubelet import endings, loglinks
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeService
 from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.kuberuntime import loglinks
 from minik8s.kubelet.kuberuntime.actions import ContainerToKill
 from minik8s.kubelet.kuberuntime.hooks import HTTP_FALLBACK, HandlerRunner, HookFailed
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.logfiles import rotated
+from minik8s.kubelet.pleg import endings
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.probes.results import ProbeType
 from minik8s.util.host import trees

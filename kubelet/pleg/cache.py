@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from minik8s.api.endedby import EndedBy
-from minik8s.kubelet import endings, migrations
+from minik8s.kubelet import migrations
 from minik8s.kubelet.container.labels import pod_uid
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import (
@@ -25,7 +25,7 @@ from minik8s.kubelet.criapi import (
 )
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.metrics import operations
-from minik8s.kubelet.pleg import termination
+from minik8s.kubelet.pleg import endings, termination
 from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)

@@ -4,10 +4,10 @@ import asyncio
 import logging
 from collections.abc import Collection
 
-from minik8s.kubelet import loglinks
 from minik8s.kubelet.cm.dra.manager import DRAManager
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.kubelet.kuberuntime import loglinks
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper, remove_logs
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pleg.cache import PLEG

@@ -4,11 +4,11 @@ from collections.abc import Callable, Mapping
 
 from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery import meta, v1
-from minik8s.kubelet import endings
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.criapi import ContainerState
+from minik8s.kubelet.pleg import endings
 from minik8s.kubelet.probes.results import ResultsManager
 from minik8s.kubelet.resize.resizer import Resizer
 from minik8s.kubelet.status import conditions, podstatus

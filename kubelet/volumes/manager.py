@@ -39,7 +39,6 @@ from minik8s.kubelet.volumes import (
     nested,
     payload,
     secrets,
-    sharedmemory,
     subpath,
 )
 from minik8s.kubelet.volumes.nested import Backing, Planned
@@ -50,6 +49,7 @@ from minik8s.kubelet.volumes.tokens import TokenManager
 from minik8s.kubelet.volumes.volumestate import MountedVolume, held_by_sandbox
 from minik8s.kubelet.volumes.volumeusage import volumes_in_use
 from minik8s.util.errors import error_text
+from minik8s.util.linux import sharedmemory
 
 if TYPE_CHECKING:
     from minik8s.kubelet.volumes.certificates import CertificateProjections

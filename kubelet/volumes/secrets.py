@@ -13,8 +13,9 @@ from pathlib import Path
 from minik8s.apimachinery import v1
 from minik8s.kubelet import containerized
 from minik8s.kubelet.cri import is_docker
-from minik8s.kubelet.volumes import mounting, sharedmemory
+from minik8s.kubelet.volumes import mounting
 from minik8s.kubelet.volumes.payload import VolumeError
+from minik8s.util.linux import sharedmemory
 from minik8s.util.linux.privileges import has_root
 
 _IDMAPPED_TMPFS = (6, 3)  # the first Linux that can mount a tmpfs into a pod with its own user namespace

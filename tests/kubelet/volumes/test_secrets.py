@@ -8,9 +8,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from minik8s.kubelet.volumes import mounting, secrets, sharedmemory
+from minik8s.kubelet.volumes import mounting, secrets
 from minik8s.kubelet.volumes.manager import VolumeFailure
 from minik8s.kubelet.volumes.payload import VolumeError
+from minik8s.util.linux import sharedmemory
 from tests.kubelet.volumes.harness import Harness, mounted, mounting_pod
 
 

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from minik8s.kubelet import loglinks
+from minik8s.kubelet.kuberuntime import loglinks
 from minik8s.kubelet.layout import Layout
 from tests.kubelet.conftest import Node
 from tests.kubelet.making import pod, run
