@@ -14,7 +14,7 @@ from minik8s.componentbase import upstream
 from minik8s.componentbase.flags import duration, flag, parse, parts, period, several
 from minik8s.componentbase.options import Connecting, Logging, TlsOptions, outgoing_address
 from minik8s.kubelet.cm.cpus import cpuset
-from minik8s.kubelet.configuration import flags
+from minik8s.componentbase.upstream import fields
 from minik8s.kubelet.sysctls import Allowlist
 from minik8s.kubelet.thresholds import SIGNALS, Threshold
 from minik8s.kubelet.volumes.hostpath import NodeMount
@@ -378,4 +378,5 @@ def _warn_of_limit(gate: str) -> None:
 
 
 def _config_file_flags(document: dict[str, Any]) -> dict[str, str | Path]:
-    return {name: Path(value) if value and name in _PATH_FLAGS else value for name, value in flags(document).items()}
+    flags = fields.flags("kubelet", document)
+    return {name: Path(value) if value and name in _PATH_FLAGS else value for name, value in flags.items()}

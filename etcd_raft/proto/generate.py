@@ -10,7 +10,7 @@ FOLDERS = [
     ROOT / "minik8s" / name
     for name in (
         "apiserver/encryption", "etcd_raft/proto", "kubelet/cri/remote/proto", "kubelet/volumes/csi/proto",
-        "kubelet/cm/dra/proto", "kubelet/plugins/proto", "kubelet/cm/devices/proto",
+        "kubelet/cm/dra/proto", "kubelet/plugins/proto", "kubelet/probes/proto", "kubelet/cm/devices/proto",
     )
 ]  # fmt: skip
 
