@@ -125,7 +125,7 @@ class PodLogOptions(QueryOptions):
     timestamps: GoBool = False
     tail_lines: GoInt = None
     limit_bytes: GoInt = None
-    stream: str = ""
+    stream: str | None = None
 
 
 class PodStreamOptions(QueryOptions):

@@ -121,7 +121,6 @@ _POD_SPECS: Choices = {
 _FLAG = [None, True, False]
 _CONTAINERS = [None, "c", "d", "init", "other"]
 _STREAMS: Choices = {"container": _CONTAINERS, "stdin": _FLAG, "stdout": [True, None], "stderr": _FLAG, "tty": _FLAG}
-#: A listed difference: only ours accepts the option ``stream`` of a log.
 _CONNECT_OPTIONS: dict[str, Choices] = {
     "pods/log": {
         "container": _CONTAINERS,

@@ -56,11 +56,8 @@ def _kubelet_query(request: Request, query: PodLogOptions) -> dict[str, str]:
             text = "at most one of `sinceTime` or `sinceSeconds` may be specified"
             field_errors.append(errors.forbidden_field("[]", text))  # how upstream prints an empty path
         options["sinceTime"] = query.since_time
-    stream = query.stream
-    if stream:
-        if stream not in ("All", "Stdout", "Stderr"):
-            field_errors.append(errors.not_supported("stream", stream, ["All", "Stderr", "Stdout"]))
-        options["stream"] = stream
+    if query.stream is not None:  # upstream's gate PodLogsQuerySplitStreams is off
+        field_errors.append(errors.forbidden_field("stream", "may not be specified"))
     if field_errors:
         raise errors.invalid(_OPTIONS, request.info.name, field_errors)
     return options
