@@ -25,7 +25,7 @@ from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import INVENTORY, MARKS, Home
 from minik8s.images import layout
 from minik8s.util.host import statefile, system, trees
-from minik8s.util.linux import syscalls
+from minik8s.util.linux import sharedmemory, syscalls
 
 #: The name of a state file, within that of its spare, damaged or half-written copy.
 _COPY = re.compile(r"\.(.+)\.\d+|(.+)\.(?:spare|damaged|lock)")
@@ -241,11 +241,12 @@ def _is_our_mount(name: str, point: Path) -> bool:
 
 
 def remove_secret_volumes(root_dir: Path) -> list[str]:
-    """Remove a stopped node's secret volumes that were on the disk instead of a tmpfs, and return any errors."""
+    """Remove a stopped node's secret volumes that were not a tmpfs of their own, and return any errors."""
     problems = []
-    for plugin in ("secret", "projected"):
+    for plugin in ("secret", "projected", "downward-api"):
         for volume in root_dir.glob(f"pods/*/volumes/kubernetes.io~{plugin}/*"):
             try:
+                sharedmemory.remove(volume)
                 trees.remove(volume)
             except OSError as error:
                 problems.append(f"the secret volume {volume}: {error.strerror or error}")

@@ -8,6 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from minik8s.cluster.state.inventory import remove_secret_volumes
 from minik8s.kubelet.volumes import mounting, secrets
 from minik8s.kubelet.volumes.manager import VolumeFailure
 from minik8s.kubelet.volumes.payload import VolumeError
@@ -57,6 +58,14 @@ async def test_without_the_right_to_mount_a_secret_is_in_a_private_folder_of_dev
         assert private.stat().st_mode & 0o777 == 0o700
         assert not any(files for _, _, files in os.walk(harness.layout.root))
     await harness.volumes.tear_down("uid-web")
+    assert not list(shm.iterdir())
+
+
+async def test_down_removes_the_private_folder(tmp_path: Path, shm: Path) -> None:
+    harness = kubelet(tmp_path)
+    await harness.volumes.set_up(SECRET_POD)
+    assert list(shm.iterdir())
+    assert remove_secret_volumes(harness.layout.root) == []
     assert not list(shm.iterdir())
 
 
