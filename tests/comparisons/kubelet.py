@@ -390,7 +390,6 @@ def _masked(text):
 class Kubelet(Comparison):
     parallel = 4
     listed = (
-        Listed("ours has these on disk", r"(/v/(secret|optional|downward|projected)) (tmpfs|ext.*|xfs|btrfs)$", r"\1"),
         Listed("containerd 1.6 does not report the user", r"^\w+Statuses \w+ user: .*\n"),
         Listed("the native runtime reports the image as the pod names it", r"( image: mk8s.local/host):latest$", r"\1"),
         Listed("the native runtime has no digest for the host's image", r"( imageID: )mk8s.local/host@", r"\1"),
