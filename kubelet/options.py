@@ -13,8 +13,8 @@ from minik8s.apimachinery import names, quantity, v1
 from minik8s.componentbase import upstream
 from minik8s.componentbase.flags import duration, flag, parse, parts, period, several
 from minik8s.componentbase.options import Connecting, Logging, TlsOptions, outgoing_address
-from minik8s.kubelet.cm.cpus import cpuset
 from minik8s.componentbase.upstream import fields
+from minik8s.kubelet.cm.cpus import cpuset
 from minik8s.kubelet.sysctls import Allowlist
 from minik8s.kubelet.thresholds import SIGNALS, Threshold
 from minik8s.kubelet.volumes.hostpath import NodeMount
