@@ -34,9 +34,9 @@ class Syntax(NamedTuple):
     #: Whether CRLF and LF may alternate. A proxy before us might not take a lone LF for the end of a line.
     mixes_line_ends: bool
     #: Matches a message's first four bytes, so that another protocol is refused without waiting for a whole head.
-    beginning: re.Pattern[bytes]
+    beginning: Callable[[bytes, int, int], re.Match[bytes] | None]
     #: Matches what stands between the data of two chunks: the end of a line, and a line with the size.
-    chunk_boundary: re.Pattern[bytes]
+    chunk_boundary: Callable[[bytes, int], re.Match[bytes] | None]
     #: Whether blank lines may come before a message. Some peers send one after a body.
     skips_blank_lines: bool = True
 
@@ -44,21 +44,21 @@ class Syntax(NamedTuple):
 NGINX_REQUESTS = Syntax(
     max_head=1 << 16,
     mixes_line_ends=False,
-    beginning=re.compile(rb"[A-Z_-].*"),
-    chunk_boundary=re.compile(rb"(\r\n)?%b\r\n" % _NGINX_CHUNK_SIZE),
+    beginning=re.compile(rb"[A-Z_-].*").fullmatch,
+    chunk_boundary=re.compile(rb"(\r\n)?%b\r\n" % _NGINX_CHUNK_SIZE).match,
 )
 NGINX_RESPONSES = Syntax(
     max_head=1 << 17,
     mixes_line_ends=True,
-    beginning=re.compile(rb"H|HT|HTT|HTTP"),
-    chunk_boundary=re.compile(rb"(\r?\n)?%b\r?\n" % _NGINX_CHUNK_SIZE),
+    beginning=re.compile(rb"H|HT|HTT|HTTP").fullmatch,
+    chunk_boundary=re.compile(rb"(\r?\n)?%b\r?\n" % _NGINX_CHUNK_SIZE).match,
 )
 #: For both directions. A head's lines may end in LF alone, as servers written as shell scripts need; a chunk's may not.
 GO = Syntax(
     max_head=1 << 16,
     mixes_line_ends=True,
-    beginning=re.compile(rb"[^\r\n].*", re.DOTALL),
-    chunk_boundary=re.compile(rb"(\r\n)?([0-9a-fA-F]{1,16})(?:;[^\r\n]*|[ \t]*)\r\n"),
+    beginning=re.compile(rb"[^\r\n].*", re.DOTALL).fullmatch,
+    chunk_boundary=re.compile(rb"(\r\n)?([0-9a-fA-F]{1,16})(?:;[^\r\n]*|[ \t]*)\r\n").match,
     skips_blank_lines=False,
 )
 
@@ -136,7 +136,7 @@ class Parser:
         searched = max(len(self.pending) - 2, 0) if self.pending else start
         blank_line = _BLANK_LINE.search(data, searched)
         if blank_line is None:
-            if not self._syntax.beginning.fullmatch(data, start, start + 4):
+            if not self._syntax.beginning(data, start, start + 4):
                 raise BadHead("malformed HTTP message")
             return start
         end = blank_line.end()
@@ -172,7 +172,7 @@ class Parser:
     def _read_chunks(self, data: bytes, position: int) -> int:
         """Pass on the data of all chunks that have arrived, as one piece."""
         pieces = []
-        match = self._syntax.chunk_boundary.match
+        match = self._syntax.chunk_boundary
         end = position + self._remaining
         while (boundary := match(data, end)) and (boundary[1] is not None) is self._follows_chunk:
             pieces.append(data[position:end])
