@@ -304,20 +304,20 @@ def _record_events(
 ) -> None:
     """Record the mode's deprecation, and from now on each Service that cannot be forwarded."""
 
-    def warn(key: str, reason: str, message: str) -> None:
+    def record(key: str, kind: str, reason: str, message: str) -> None:
         if service := services.get(key):
-            events.event({**service, "apiVersion": "v1", "kind": "Service"}, "Warning", reason, message)
+            events.event({**service, "apiVersion": "v1", "kind": "Service"}, kind, reason, message)
 
     def held_back(key: str, cause: str) -> None:
         message = f"{node} keeps the Service's previous rules, if any, because the new ones were refused: {cause}"
-        warn(key, "FailedToSyncRules", message)
+        record(key, "Warning", "FailedToSyncRules", message)
 
     def sctp_port(key: str, port: ServicePort) -> None:
         message = (
             f"{node} does not forward port {port.port}/SCTP, because its proxy runs in userspace: "
             "use the proxy mode iptables or nftables (mk8s doctor says what they lack here), or TCP or UDP"
         )
-        warn(key, "UnsupportedProtocol", message)
+        record(key, "Warning", "UnsupportedProtocol", message)
 
     for proxier in proxiers:
         if isinstance(proxier, BaseProxier):
