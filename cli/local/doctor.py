@@ -4,23 +4,26 @@ from __future__ import annotations
 
 import os
 import shlex
+import signal
 import sys
 import textwrap
 
 from minik8s.cli import flags
 from minik8s.cli.command import declare_local
 from minik8s.cli.flags import Options
-from minik8s.cli.local import clusterprobe, setup, sudo
+from minik8s.cli.local import setup, sudo
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.findings import Finding, Host
 from minik8s.cluster.host.firewall import openings
 from minik8s.cluster.host.networking import network, rootless
+from minik8s.cluster.operations import probe
 from minik8s.cluster.operations.health import lockouts
 from minik8s.cluster.operations.health.status import status, status_of
 from minik8s.cluster.operations.lifecycle import orphans
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.providers import placement
+from minik8s.cluster.providers.interface import Provider
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE
@@ -30,6 +33,9 @@ from minik8s.cluster.state.variants import Rootless, SharedNetwork, best_network
 from minik8s.util.host import programs, system
 from minik8s.util.linux import xtables
 from minik8s.util.linux.privileges import has_root
+
+_LABELS = {probe.Outcome.PASSED: "ok", probe.Outcome.FAILED: "error", probe.Outcome.SKIPPED: "skipped"}
+_LABEL_WIDTH = 9
 
 
 class DoctorOptions(Options):
@@ -140,7 +146,7 @@ def _check_from_admin() -> int:
         print(textwrap.indent(problem, " " * 9))
     for warning in report.warnings:
         print(f"note     {warning}")
-    works = report.healthy and clusterprobe.prove(provider_of(Home(COMPOSE)))
+    works = report.healthy and _prove(provider_of(Home(COMPOSE)))
     print("\nthe machine was not checked, because this is a container of the cluster")
     return int(not works)
 
@@ -158,7 +164,7 @@ def _check_clusters() -> bool:
             for overlap in provider.advice.network_overlaps():
                 print(f"note     cluster {name}: {overlap}")
             if not problems and provider.is_running():
-                if not clusterprobe.prove(provider):
+                if not _prove(provider):
                     has_broken_cluster = True
                     problems = status_of(home).problems
                 problems += filter(None, [network.outbound_problem(provider.spec)])
@@ -207,3 +213,24 @@ def _detail(check: str, host: Host) -> str:
         return ": not needed, because the kernel's nftables takes its place"
     tables = openings.active() if check == "firewall" and has_root() else []
     return f": up opens it for the cluster's own ports ({', '.join(tables)}), and down undoes it" if tables else ""
+
+
+def _prove(provider: Provider) -> bool:
+    """Try a running cluster with short-lived pods, print each step as it ends, and return whether none failed."""
+    print(f"\ntrying cluster {provider.home.name} with short-lived pods", flush=True)
+    handlers = {number: signal.signal(number, signal.default_int_handler) for number in (signal.SIGTERM, signal.SIGHUP)}
+    try:
+        report = probe.run(provider, on_result=_print_step)
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+    if report.failure:
+        print(f"{'skipped':{_LABEL_WIDTH}}any further steps")
+    if report.leftover:
+        print(f"{'note':{_LABEL_WIDTH}}{report.leftover}")
+    return report.failure is None
+
+
+def _print_step(result: probe.Result) -> None:
+    text = textwrap.indent(str(result), " " * _LABEL_WIDTH).lstrip()
+    print(f"{_LABELS[result.outcome]:{_LABEL_WIDTH}}{text}", flush=True)
