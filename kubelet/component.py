@@ -107,7 +107,7 @@ class Kubelet:
         self._secrets_in_memory = secrets_in_memory
         self.pods_taken = False
         self._sources_ready = False
-        self._node_at_start: v1.Node = {}
+        self._node_at_start: v1.Node | None = None
 
         self.layout = Layout(options.root_dir)
         self.layout.make()
@@ -420,7 +420,7 @@ class Kubelet:
         """Check a pod that an earlier kubelet has started. The informer's Node may still be that kubelet's."""
         return self._check_node_fit(pod, self._node_at_start, others)
 
-    def _check_node_fit(self, pod: v1.Pod, node: v1.Node, others: list[v1.Pod]) -> admission.Rejection | None:
+    def _check_node_fit(self, pod: v1.Pod, node: v1.Node | None, others: list[v1.Pod]) -> admission.Rejection | None:
         """Check the sysctls and predicates. A critical pod that lacks resources preempts others instead."""
         rejection = self.options.sysctls.refuse(pod)
         if rejection or not node:
