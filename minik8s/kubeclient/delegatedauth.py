@@ -38,7 +38,7 @@ class DelegatingAuthenticator:
         """Return the user of the request in this ASGI scope, or None if it must get 401."""
         connection = scope["connection"]
         values = (value.decode("latin-1") for name, value in scope["headers"] if name == b"authorization")
-        return await self.identify(connection.subject, values, connection.shutdown)
+        return await self.identify(connection.subject, values, lambda: connection.shutdown())
 
     async def identify(
         self,
