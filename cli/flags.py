@@ -285,7 +285,7 @@ class Options:
 
 
 def accepted_flags(options_type: type[Options]) -> list[Flag]:
-    """Return the flags to parse. Of those that have the same name, the last counts, and the others lend their letter."""
+    """Return the flags to parse. Of those with the same name the last counts, and the others lend their letter."""
     declared = (value for base in reversed(options_type.__mro__) for value in vars(base).values())
     flags = (value for value in declared if isinstance(value, Flag))
     return [flag for flag in flags if isinstance(getattr(options_type, flag.attribute), Flag)]

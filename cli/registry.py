@@ -79,7 +79,10 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "image cache": (".local.images", "Show the cache of pulled layers that your clusters share"),
         "image prune": (".local.images", "Remove the cached layers that no cluster needs"),
         "dashboard": (".dashboard.command", "Open the cluster's dashboard in a browser, with your credentials"),
-        "dev": (".local.dev", "Run a component of the cluster in this terminal, from your source, to change or debug it"),
+        "dev": (
+            ".local.dev",
+            "Run a component of the cluster in this terminal, from your source, to change or debug it",
+        ),
         "kill": (".local.faults", "Crash a component of the cluster; the supervisor restarts it"),
         "pause": (".local.faults", "Freeze a component of the cluster until it is resumed"),
         "resume": (".local.faults", "Let paused components run again"),
@@ -91,7 +94,10 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "create deployment": (".generators.workloads", "Add a Deployment that runs an image"),
         "create namespace": (".generators.configuration", "Add a Namespace"),
         "create secret": ("", "Add a generic, TLS or registry Secret"),
-        "create secret docker-registry": (".generators.configuration", "Add a Secret with credentials for pulling images"),
+        "create secret docker-registry": (
+            ".generators.configuration",
+            "Add a Secret with credentials for pulling images",
+        ),
         "create secret generic": (".generators.configuration", "Add a Secret built from files or KEY=VALUE pairs"),
         "create secret tls": (".generators.configuration", "Add a Secret that holds a certificate and its key"),
         "create service": ("", "Add a Service of a given type"),
@@ -220,7 +226,10 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     },
     "Federation": {
         "federation": ("", "Spread workloads from this cluster, the hub, over member clusters"),
-        "federation join": (".federation.join", "Register a member: the local cluster NAME, or any Kubernetes in a kubeconfig"),
+        "federation join": (
+            ".federation.join",
+            "Register a member: the local cluster NAME, or any Kubernetes in a kubeconfig",
+        ),
         "federation unjoin": (
             ".federation.join",
             "Remove a member: move its replicas, then delete its copies and the hub's access",
@@ -239,7 +248,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
             "Run a scenario file on a simulated cluster, in virtual time and under seeded faults",
         ),
     },
-}  # fmt: skip
+}
 
 #: Command -> summary.
 SUMMARIES = {name: summary for group in GROUPS.values() for name, (_, summary) in group.items()}

@@ -28,7 +28,7 @@ class FederationRebalanceOptions(GlobalOptions):
     "federation rebalance",
     FederationRebalanceOptions,
     usage="(TYPE NAME... | TYPE/NAME...)",
-    examples="mk8s federation rebalance statefulset/db         # moved replicas start on other volumes: no data is copied",
+    examples="mk8s federation rebalance statefulset/db   # moved replicas start on other volumes: no data is copied",
 )
 async def rebalance(session: Session, options: FederationRebalanceOptions) -> int:
     """Place the named workloads as their policies now say, even if that takes replicas from their volumes."""

@@ -13,8 +13,8 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
+from minik8s.cli import root
 from minik8s.cli.kind import action, commands
-from minik8s.cli.kind.main import main
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
@@ -44,7 +44,7 @@ def workspace(tmp_path, monkeypatch):
 def kind(capfd):
     """Run a command line in this process, and return its exit code, output and log."""
     handler = signal.getsignal(signal.SIGTERM)
-    yield lambda line: (main(line.split()), *capfd.readouterr())
+    yield lambda line: (root.run("kind", line.split()), *capfd.readouterr())
     signal.signal(signal.SIGTERM, handler)
 
 

@@ -81,7 +81,7 @@ def test_a_command_that_cannot_connect_names_the_clock_instead_of_asking_whether
 ):
     pki = make(tmp_path)
     config = Config("https://api:6443", ca=pki.certificate("ca").read_bytes())
-    monkeypatch.setattr("minik8s.cli.util.clientconfig.load_config", lambda *_: config)
+    monkeypatch.setattr("minik8s.cli.util.session.load_config", lambda *_: config)
     options = parse(GlobalOptions, ["--kubeconfig=config"])
     assert "is the cluster up?" in session.format_error(ConnectError("refused"), options)
     clock = jump(monkeypatch, -1)
