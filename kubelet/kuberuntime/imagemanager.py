@@ -250,7 +250,8 @@ class ImageManager:
         record_event(
             "Normal",
             "Pulled",
-            f'Successfully pulled image "{name}" in {format_seconds(took)} ({format_seconds(waited)} including waiting). '
+            f'Successfully pulled image "{name}" in {format_seconds(took)} '
+            f"({format_seconds(waited)} including waiting). "
             f"Image size: {image.size} bytes.",
         )
         return image

@@ -16,7 +16,7 @@ _WAIT_SECONDS = 5.0
 
 
 class PodCidrFollower:
-    """Follows the Node's pod CIDR, unless ``--pod-cidr`` is ``fixed``. ``on_applied()`` runs when the runtime has it."""
+    """Follows the Node's pod CIDR, unless ``--pod-cidr`` is ``fixed``. ``on_applied()`` runs after each change."""
 
     def __init__(self, runtime: RuntimeService, fixed: str, on_applied: Callable[[], None]) -> None:
         self.value = fixed

@@ -1,4 +1,4 @@
-"""Handlers of ``/metrics``, ``/metrics/resource``, ``/metrics/cadvisor``, ``/metrics/probes`` and ``/stats/summary``."""
+"""Handlers of ``/metrics``, the endpoints below it, and ``/stats/summary``."""
 
 import asyncio
 import contextlib
