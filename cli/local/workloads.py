@@ -12,9 +12,10 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.terminal import escaped
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.progress import Progress
-from minik8s.diagnosis import containers, diagnose
+from minik8s.diagnosis import diagnose
 from minik8s.diagnosis import pods as pod_rules
 from minik8s.diagnosis import workloads as workload_rules
+from minik8s.diagnosis.facts import podspec
 from minik8s.diagnosis.reader import events_about
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.util.wait import AsyncAttempts
@@ -281,14 +282,14 @@ def _milestones(workload: Workload, pod: Object) -> Iterator[tuple[object, ...]]
     for condition in (pod.get("status") or {}).get("conditions") or ():
         if condition["status"] == "True":
             yield workload, name, condition["type"]
-    for container in containers.statuses(pod):
+    for container in podspec.statuses(pod):
         if "waiting" not in (container.get("state") or {}):
             yield workload, name, "container", container["name"]
 
 
 def _pull_messages(pod: Object) -> list[str]:
     """Return the progress of the pod's image pulls: a container that is starting has no other message."""
-    waits = [(each.get("state") or {}).get("waiting") or {} for each in containers.statuses(pod)]
+    waits = [(each.get("state") or {}).get("waiting") or {} for each in podspec.statuses(pod)]
     return [waiting["message"] for waiting in waits if waiting.get("reason") in _STARTING and waiting.get("message")]
 
 

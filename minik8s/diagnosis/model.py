@@ -18,7 +18,6 @@ _NODE_NAMES = 30
 #: A tab of the dashboard -> the command that shows the same.
 _COMMANDS = {"logs": "logs", "yaml": "edit", "events": "describe"}
 _AFFECTED_NAMES = 8
-_WITH_REMEDY = ("down", "locked", "blocked")
 
 
 @dataclass(frozen=True)
@@ -35,15 +34,6 @@ class ComponentState:
     report: str = ""
     remedy: str = ""
     ignores_policies: bool = False
-
-    @classmethod
-    def of(cls, given: "ComponentState | str") -> "ComponentState":
-        """Convert a string, which is a state, or has all the fields as earlier releases joined them."""
-        if not isinstance(given, str):
-            return given
-        state, _, rest = given.partition(": ")
-        report, _, remedy = rest.partition("\n") if state in _WITH_REMEDY else (rest, "", "")
-        return cls(state, report, remedy)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -356,13 +356,3 @@ def _merged(effect: Finding, cause: Finding) -> Finding:
     log = (*(line for line in cause.log if line not in effect.log), *effect.log)
     named = replace(effect, rule=cause.rule, role="cause", cause=cause.message, evidence=cause.evidence)
     return replace(named, details=details, advice=cause.advice, link=cause.link, field=cause.field, log=log)
-
-
-def judge(vertex: Vertex, *rules: str) -> list[Finding]:
-    """Return the findings at one vertex whose facts are all given; with ``rules``, only theirs, unranked."""
-    graph = Graph([vertex])
-    graph.edges[vertex] = []
-    graph.observed[vertex] = observe(vertex, rules)
-    if rules:
-        return [each.finding for each in graph.observed[vertex]]
-    return [each for each in Ranking(graph, None).findings() if not each.caused_by]

@@ -2,6 +2,7 @@
 
 import pytest
 
+from minik8s.diagnosis import ComponentState
 from minik8s.diagnosis.facts import federation
 from minik8s.kubeclient.federation import API_VERSION, MANAGED_BY, MANAGED_BY_LABEL, NAMESPACE
 from tests.diagnosis import cases, memory
@@ -223,11 +224,13 @@ def test_a_failed_mount_is_history_once_an_image_is_being_pulled(progress, is_cu
 
 
 def test_a_full_disk_is_named_whatever_is_asked():
-    assert outline(ask(pod(), stopped={"disk": "full: no space left"})) == [("DiskFull", "component/disk", None)]
+    assert outline(ask(pod(), stopped={"disk": ComponentState("full", "no space left")})) == [
+        ("DiskFull", "component/disk", None)
+    ]
 
 
 def test_a_blocking_firewall_is_named_whatever_is_asked():
-    answer = ask(pod(), stopped={"firewall": "blocked: the rules are gone\nmk8s up"})
+    answer = ask(pod(), stopped={"firewall": ComponentState("blocked", "the rules are gone", "mk8s up")})
     assert outline(answer) == [("FirewallBlocks", "component/firewall", None)]
 
 

@@ -4,9 +4,14 @@ import base64
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+from cryptography.hazmat.primitives import serialization
+
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import wording
+from minik8s.diagnosis.facts.names import covers
 
 _TYPE = "kubernetes.io/tls"
 
@@ -18,17 +23,8 @@ class Defect(NamedTuple):
     message: str
 
 
-def covers(pattern: str, host: str) -> bool:
-    """Return whether a name, in which ``*`` stands for one label, is that of a host."""
-    return pattern.lower() in (host.lower(), f"*.{host.lower().partition('.')[2]}")
-
-
 def defect(secret: Object, hosts: Sequence[str], now: float, *, typed: bool) -> Defect | None:
     """Return what keeps a Secret from serving TLS for the hosts. With ``typed``, it must have the TLS type."""
-    from cryptography import x509
-    from cryptography.exceptions import UnsupportedAlgorithm
-    from cryptography.hazmat.primitives import serialization
-
     data = secret.get("data") or {}
     if not (data.get("tls.crt") and data.get("tls.key")):
         keys = wording.some(key for key, value in data.items() if value) or "none"
@@ -63,9 +59,6 @@ def defect(secret: Object, hosts: Sequence[str], now: float, *, typed: bool) -> 
 
 def signs(bundle: str, secret: Object) -> bool | None:
     """Return whether a base64 ``caBundle`` has the issuer of a Secret's certificate; None if that is unreadable."""
-    from cryptography import x509
-    from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
-
     try:
         chain = x509.load_pem_x509_certificates(base64.b64decode(secret["data"]["tls.crt"]))
         authorities = x509.load_pem_x509_certificates(base64.b64decode(bundle))

@@ -1,23 +1,21 @@
-"""The facts about one container: its state, its probes, its log, its configuration and what it calls."""
+"""The facts about one container: its state, its probes, its log and what it calls."""
 
-import base64
 import enum
-import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import NamedTuple
 
 from minik8s.api import endedby
 from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis.facts import access, calls, logs, names, network, podspec
+from minik8s.diagnosis.facts.configuration import Configuration
 from minik8s.diagnosis.facts.graph import FAN_OUT, Edge, Relation, Vertex
 from minik8s.diagnosis.facts.names import Address
+from minik8s.diagnosis.facts.probes import Probe
 from minik8s.diagnosis.facts.store import Facts
-from minik8s.diagnosis.model import Ref
-from minik8s.diagnosis.reader import event_time, last_event
+from minik8s.diagnosis.reader import event_time
 from minik8s.diagnosis.records import Record, parse
 from minik8s.diagnosis.sockets import Sockets
 from minik8s.util.backoff import Backoff
@@ -36,7 +34,6 @@ _READY_LINES = 1000
 _FINAL_RECORDS = 15
 _MOST_LOGGED = 3
 _STARTING = (None, "ContainerCreating", "PodInitializing", "CrashLoopBackOff")
-_NEIGHBOURS = ("Service", "NetworkPolicy", "Deployment", "StatefulSet", "Job")
 _SIGNALLED = (137, 143)
 _FIRST_SIGNAL_CODE = 128
 _PROBES = {EndedBy.LIVENESS_PROBE: "liveness", EndedBy.STARTUP_PROBE: "startup"}
@@ -59,37 +56,8 @@ class State(enum.Enum):
     INITIALIZING = enum.auto()
 
 
-class Variable(NamedTuple):
-    """An environment variable. ``source`` is its ConfigMap or Secret. Never show the value from a Secret."""
-
-    name: str
-    value: str
-    source: Ref | None = None
-    key: str = ""
-
-    @property
-    def is_secret(self) -> bool:
-        """Whether it comes from a Secret."""
-        return self.source is not None and self.source.kind == "Secret"
-
-    def __str__(self) -> str:
-        return f"variable {self.name}" + (f" (key {self.key} of {self.source})" if self.source else "")
-
-
-def data_of(obj: Object | None) -> dict[str, str]:
-    """Return the text of each key of a ConfigMap or Secret."""
-    data = (obj or {}).get("data") or {}
-    if obj and obj["kind"] == "Secret":
-        return {key: base64.b64decode(value or "").decode(errors="replace") for key, value in data.items()}
-    return {**dict.fromkeys((obj or {}).get("binaryData") or (), ""), **data}
-
-
 def _names_host(text: str, host: str) -> bool:
     return bool(re.search(rf"(?<![\w.-]){re.escape(host)}(?![\w-])", text))
-
-
-def _seconds(start: str | None, end: str | None) -> float | None:
-    return meta.parse_time(end) - meta.parse_time(start) if start and end else None
 
 
 class Container(Vertex):
@@ -103,14 +71,15 @@ class Container(Vertex):
         self.spec = next((container for container in podspec.specs(obj) if container["name"] == name), {"name": name})
         self.status = next((container for container in podspec.statuses(obj) if container["name"] == name), {})
         self.command = names.command(self.spec)
-        self.mounts: list[Object] = self.spec.get("volumeMounts") or []
         self.restarts: int = self.status.get("restartCount", 0)
         self.ended = podspec.last_exit(self.status)
-        self.lasted = _seconds(self.ended.get("startedAt"), self.ended.get("finishedAt"))
+        self.lasted = podspec.seconds(self.ended.get("startedAt"), self.ended.get("finishedAt"))
         states = self.status.get("state") or {}
         self.waiting: Object = states.get("waiting") or {}
         self.is_running = "running" in states
         self.started: str = (states.get("running") or {}).get("startedAt", "")
+        self.config = Configuration(facts, obj, self.spec, self.started)
+        self.mounts = self.config.mounts
         self.is_init = self.status in ((obj.get("status") or {}).get("initContainerStatuses") or ())
         self.is_oom_killed = self.ended.get("reason") == "OOMKilled"
         #: None if the kubelet has no record, as upstream's never has. Only then do the rules infer who ended it.
@@ -174,7 +143,7 @@ class Container(Vertex):
 
     def _started_after_back_off(self) -> bool:
         """Return whether this run followed the last one as in a crash loop. After a restore, the gap is longer."""
-        gap = _seconds(self.ended.get("finishedAt"), self.started) or 0.0
+        gap = podspec.seconds(self.ended.get("finishedAt"), self.started) or 0.0
         return gap <= _RESTART_BACKOFF.delay(self.restarts - 1) + _START_SECONDS
 
     def _was_stopped_as_sidecar(self) -> bool:
@@ -253,7 +222,7 @@ class Container(Vertex):
         return bool(max(shortest - 1, 1) <= self.lasted <= longest)
 
     @cached_property
-    def probe(self) -> "Probe | None":
+    def probe(self) -> Probe | None:
         """The probe that killed it or keeps it from being ready."""
         kind = self.killing_probe if self.has_exited else ""
         if self.state is State.UNREADY:
@@ -346,145 +315,16 @@ class Container(Vertex):
         telling = [re.escape(word) for word in words if len(word) >= logs.TELLING_LENGTH]
         return self.line(rf"(?<![\w-])({'|'.join(telling)})(?![\w-])") if telling else ""
 
-    # -- configuration ------------------------------------------------------------------------------------------------
-
-    def security(self, name: str) -> object:
-        """Return a setting of its securityContext, or else of the pod's."""
-        own = (self.spec.get("securityContext") or {}).get(name)
-        return (self.obj["spec"].get("securityContext") or {}).get(name) if own is None else own
-
-    def limit(self, resource: str) -> str:
-        """Return its limit for a resource; empty if it has none, or if the kubelet says that it cannot enforce it."""
-        limit = podspec.limit(self.spec, resource)
-        event = last_event(self.facts.warnings(self.obj), "LimitsNotEnforced") if limit else None
-        return "" if event and resource in event.get("message", "") else limit
-
-    def references(self, *, optional: bool = False, with_volumes: bool = False) -> list[podspec.Reference]:
-        """Return the ConfigMaps, Secrets and keys of its variables, and perhaps of the volumes that it mounts."""
-        volumes = [self.volume(mount) for mount in self.mounts if with_volumes]
-        alone = {**self.obj, "spec": {"containers": [self.spec], "volumes": volumes}}
-        return list(dict.fromkeys(podspec.references(alone, optional=optional)))
-
-    @cached_property
-    def variables(self) -> dict[str, Variable]:
-        """Its environment, as far as it is given in place or by ConfigMaps and Secrets that could be read."""
-        variables = {}
-        for source in self.spec.get("envFrom") or ():
-            selector = source.get("secretRef", source.get("configMapRef")) or {}
-            ref = Ref("Secret" if "secretRef" in source else "ConfigMap", selector.get("name", ""), self.namespace)
-            for key, value in data_of(self.facts.get(ref)).items():
-                variables[source.get("prefix", "") + key] = Variable(source.get("prefix", "") + key, value, ref, key)
-        for entry in self.spec.get("env") or ():
-            origin = entry.get("valueFrom") or {}
-            selector = origin.get("secretKeyRef") or origin.get("configMapKeyRef") or {}
-            ref = Ref("Secret" if "secretKeyRef" in origin else "ConfigMap", selector.get("name", ""), self.namespace)
-            data = data_of(self.facts.get(ref))
-            if not selector:
-                variables[entry["name"]] = Variable(entry["name"], entry.get("value", ""))
-            elif selector["key"] in data:
-                variables[entry["name"]] = Variable(entry["name"], data[selector["key"]], ref, selector["key"])
-        return variables
-
-    @cached_property
-    def credentials(self) -> list[Variable]:
-        """The passwords and tokens in its variables, in their URLs, and in the Secrets that it mounts."""
-        credentials = []
-        for variable in self.variables.values():
-            if match := re.search(r"://[^/:@]*:([^/@$]+)@", variable.value):
-                credentials.append(variable._replace(value=match[1]))
-            elif podspec.CREDENTIAL.search(variable.name) and not re.match(r"/|\w+://|$", variable.value):
-                credentials.append(variable)
-        for mount in self.mounts:
-            ref = Ref("Secret", (self.volume(mount).get("secret") or {}).get("secretName", ""), self.namespace)
-            data = data_of(self.facts.get(ref))
-            keys = [key for key in data if podspec.CREDENTIAL.search(key) and not key.endswith(".key")]
-            credentials += [Variable(f"file {mount['mountPath']}", data[key], ref, key) for key in keys]
-        return credentials
-
-    @cached_property
-    def outdated(self) -> dict[Ref, tuple[podspec.Reference, str]]:
-        """The objects that it reads only at its start and that have changed since, with their use and that time."""
-        fixed = {f"volume {mount['name']}" for mount in self.mounts if mount.get("subPath")}
-        outdated = {}
-        for reference in self.references(with_volumes=True) if self.started else ():
-            is_fixed = reference.used_by in fixed or not reference.used_by.startswith("volume")
-            if is_fixed and (target := self.facts.get(reference.target)):
-                changed = podspec.changed_at(target, f"'f:{reference.key}'" if reference.key else "'f:data'")
-                if (_seconds(self.started, changed) or 0) > 1:
-                    outdated[reference.target] = (reference, changed)
-        return outdated
-
-    def changes_before(self, onset: float) -> list[str]:
-        """Return what happened to its configuration and in its namespace shortly before a time, latest first."""
-        objects = [self.facts.get(reference.target) for reference in self.references(with_volumes=True)]
-        objects += [obj for kind in _NEIGHBOURS for obj in self.facts.all(kind, self.namespace)]
-        changes = set()
-        for obj in filter(None, objects):
-            changed = podspec.changed_at(obj)
-            if failure := meta.get_condition(obj, "Failed"):
-                changes.add(f"{failure.get('lastTransitionTime')}: {Ref.from_object(obj)} failed")
-            elif changed != obj["metadata"].get("creationTimestamp") or obj["kind"] == "NetworkPolicy":
-                changes.add(f"{changed}: {Ref.from_object(obj)} was changed")
-        start, end = map(meta.format_time, (onset - logs.RECENT_SECONDS, onset + 1))
-        return sorted((change for change in changes if start < change < end), reverse=True)[:_MOST_LOGGED]
-
-    @property
-    def claims(self) -> list[Object]:
-        """The claims that it mounts."""
-        volumes = {**self.obj, "spec": {"volumes": list(map(self.volume, self.mounts))}}
-        return list(filter(None, map(self.facts.get, podspec.claims(volumes))))
-
-    def volume(self, mount: Object) -> Object:
-        """Return the volume of a mount; empty if there is none."""
-        return next((each for each in self.obj["spec"].get("volumes") or () if each["name"] == mount.get("name")), {})
-
-    def mount_of(self, path: str) -> Object:
-        """Return the innermost mount that holds a path; empty if there is none."""
-        mounts = [each for each in self.mounts if path and f"{path}/".startswith(each["mountPath"].rstrip("/") + "/")]
-        return max(mounts, key=lambda each: len(each["mountPath"]), default={})
-
-    def config_map(self, mount: Object) -> Ref:
-        """Return the ConfigMap behind a mount. Its name is empty if the volume is of another type."""
-        return Ref("ConfigMap", (self.volume(mount).get("configMap") or {}).get("name", ""), self.namespace)
-
-    def files(self, mount: Object) -> dict[str, str]:
-        """Return the files of a ConfigMap volume by their paths in it. Those of a Secret volume have no text."""
-        volume = self.volume(mount)
-        source = volume.get("configMap") or volume.get("secret") or {}
-        secret = self.facts.get(Ref("Secret", source.get("secretName", ""), self.namespace))
-        data = dict.fromkeys(data_of(secret), "") | data_of(self.facts.get(self.config_map(mount)))
-        return {item["path"]: data.get(item["key"], "") for item in source.get("items") or ()} or data
-
-    def content(self, path: str) -> str:
-        """Return the text of a file that comes from a ConfigMap; empty for any other."""
-        mount = self.mount_of(path)
-        if not mount:
-            return ""
-        return self.files(mount).get(mount.get("subPath") or posixpath.relpath(path, mount["mountPath"]), "")
-
-    @cached_property
-    def drift(self) -> list[podspec.Change]:
-        """How it differs from the template that its pod was made from, by admission or by a resize."""
-        owner = self.facts.controller(self.obj, "ReplicaSet", "StatefulSet", "DaemonSet", "Job") or {"spec": {}}
-        status = owner.get("status") or {}
-        revision = meta.labels(self.obj).get("controller-revision-hash")
-        is_rolling = status.get("updatedNumberScheduled", 0) < status.get("desiredNumberScheduled", 0)
-        if "template" not in owner["spec"] or status.get("updateRevision", revision) != revision or is_rolling:
-            return []
-        template = next((each for each in podspec.specs(owner["spec"]["template"]) if each["name"] == self.name), {})
-        changes = podspec.changes(template, self.spec) if template else []
-        return [change for change in changes if change.before or change.field.startswith(("resources.limits", "env"))]
-
     # -- what it calls ------------------------------------------------------------------------------------------------
 
     @cached_property
     def addresses(self) -> list[Address]:
         """The addresses in its variables, its command and the ConfigMaps that it mounts."""
-        plain = {name: each.value for name, each in self.variables.items() if each.value and not each.is_secret}
+        plain = {name: each.value for name, each in self.config.variables.items() if each.value and not each.is_secret}
         files = {
-            f"key {key} of {self.config_map(mount)}": text
+            f"key {key} of {self.config.config_map(mount)}": text
             for mount in self.mounts[:FAN_OUT]
-            for key, text in self.files(mount).items()
+            for key, text in self.config.files(mount).items()
             if mount.get("subPath", key) == key
         }
         configured = names.addresses(self.spec, plain, files)
@@ -495,12 +335,16 @@ class Container(Vertex):
     @property
     def secret_addresses(self) -> list[Address]:
         """The addresses in the variables that come from Secrets."""
-        values = {name: each.value for name, each in self.variables.items() if each.is_secret}
+        values = {name: each.value for name, each in self.config.variables.items() if each.is_secret}
         return list(names.of_variables(values, self.name))
 
     def _logged_addresses(self, failures: list[str]) -> list[Address]:
         """Return the addresses in network errors, and the Services that errors name, unless they are configured."""
-        if any(self.variables[each.variable].source in self.outdated for each in self.addresses if each.variable):
+        if any(
+            self.config.variables[each.variable].source in self.config.outdated
+            for each in self.addresses
+            if each.variable
+        ):
             return []  # it still calls what the variable used to hold
         logged = list(dict.fromkeys(logs.addresses(failures)))[:_MOST_LOGGED]
         words = {word for line in failures for word in re.findall(r"[a-z][a-z0-9-]+", line)}
@@ -598,38 +442,7 @@ class Container(Vertex):
                 yield Edge(calls.Call.at(self.facts, self.obj, address, True))
         yield from access.refusals(self, self.log, is_refused=bool(self.line(r"\b403\b|forbidden")))
         is_about_files = self.line_naming(*(mount["mountPath"] for mount in self.mounts)) or self.line("no space left")
-        yield from (edge._replace(is_guess=not is_about_files) for edge in self.to(self.claims))
+        yield from (edge._replace(is_guess=not is_about_files) for edge in self.to(self.config.claims))
         if self.state is State.UNREADY:
             siblings = [Container.at(self.facts, self.obj, each["name"]) for each in podspec.statuses(self.obj)]
             yield from (Edge(each, is_guess=True) for each in siblings if each.state in (State.BLOCKED, State.CRASHING))
-
-
-class Probe:
-    """A container's failing ``liveness``, ``readiness`` or ``startup`` probe. ``failure`` may be empty."""
-
-    def __init__(self, container: Object, kind: str, failure: str) -> None:
-        self.kind = kind
-        self.failure = failure
-        self.spec: Object = container.get(f"{kind}Probe") or {}
-        self.handler = next((each for each in ("httpGet", "tcpSocket", "grpc") if each in self.spec), "exec")
-        self.action: Object = self.spec.get(self.handler) or {}
-        named = {port.get("name"): port["containerPort"] for port in container.get("ports") or ()}
-        port = self.action.get("port", 0)
-        #: 0 if it has no port, or names one that is not declared.
-        self.port: int = named.get(port, 0) if isinstance(port, str) else port
-        status = re.search(r"statuscode: (\d+)", failure)
-        #: The HTTP status with which it failed, or 0.
-        self.code = int(status[1]) if status else 0
-
-    def field(self, name: str) -> str:
-        """Return the path of a field of its handler, within the container."""
-        return f"{self.kind}Probe.{self.handler}.{name}"
-
-    def __str__(self) -> str:
-        actions = {
-            "httpGet": f"GET {self.action.get('path', '/')} on port {self.action.get('port')}",
-            "exec": f"runs {' '.join(self.action.get('command') or ())}",
-        }
-        action = actions.get(self.handler, f"connects to port {self.action.get('port')}")
-        timing = f"every {self.spec.get('periodSeconds', 10)}s after {self.spec.get('initialDelaySeconds', 0)}s"
-        return f"{self.kind}Probe: {action}, {timing}"

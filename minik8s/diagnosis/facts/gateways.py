@@ -6,7 +6,7 @@ from functools import cached_property
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import wording
-from minik8s.diagnosis.facts import certificates, names, network, routing, status
+from minik8s.diagnosis.facts import names, network, routing, status
 from minik8s.diagnosis.facts.containers import Container
 from minik8s.diagnosis.facts.graph import FAN_OUT, Edge, Link, Relation, Vertex
 from minik8s.diagnosis.facts.policies import ANYBODY, Peer
@@ -151,9 +151,7 @@ class Ingress(Router):
         ruled = [rule.get("host", "") for rule in self.spec.get("rules") or ()]
         for index, entry in enumerate(self.spec.get("tls") or ()):
             wanted = [self.tls_host] if self.is_request else ruled
-            hosts = tuple(
-                h for h in wanted if h and any(certificates.covers(n, h) for n in entry.get("hosts") or ruled)
-            )
+            hosts = tuple(h for h in wanted if h and any(names.covers(n, h) for n in entry.get("hosts") or ruled))
             if entry.get("secretName") and (hosts or not self.is_request):
                 secret = Ref("Secret", entry["secretName"], self.namespace)
                 field = f"spec.tls[{index}].secretName"

@@ -187,3 +187,8 @@ def addresses(spec: Object, variables: Mapping[str, str], files: Mapping[str, st
         if address.port or not any(each.port for each in namesakes):
             merged.setdefault(address[:2], namesakes[0]._replace(port=address.port, is_run=is_run))
     return list(merged.values())[:_MOST_ADDRESSES]
+
+
+def covers(pattern: str, host: str) -> bool:
+    """Return whether a name, in which ``*`` stands for one label, is that of a host."""
+    return pattern.lower() in (host.lower(), f"*.{host.lower().partition('.')[2]}")

@@ -181,3 +181,8 @@ def changes(before: Object, after: Object) -> list[Change]:
     new = dict(_flattened(after))
     differing = [field for field in old | new if old.get(field) != new.get(field)]
     return [Change(field, old.get(field, ""), new.get(field, "")) for field in differing]
+
+
+def seconds(start: str | None, end: str | None) -> float | None:
+    """Return the time between two timestamps, or None if one is missing."""
+    return meta.parse_time(end) - meta.parse_time(start) if start and end else None

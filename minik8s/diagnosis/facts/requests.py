@@ -11,7 +11,7 @@ from urllib.parse import quote, unquote, urlsplit
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import wording
-from minik8s.diagnosis.facts import calls, certificates, machine, names, network, podspec, routing, status
+from minik8s.diagnosis.facts import calls, machine, names, network, podspec, routing, status
 from minik8s.diagnosis.facts.calls import Call
 from minik8s.diagnosis.facts.gateways import Gateway, HTTPRoute, Ingress
 from minik8s.diagnosis.facts.graph import Edge, Relation, Vertex
@@ -272,7 +272,7 @@ class Request(Vertex):
             yield Edge(self.router(self.route.owner, self.route))
         for gateway, index, listener in self.listeners if self.url.scheme == "https" else ():
             is_single = len((listener.get("tls") or {}).get("certificateRefs") or ()) == 1
-            has_host = certificates.covers(listener.get("hostname") or self.host, self.host)
+            has_host = names.covers(listener.get("hostname") or self.host, self.host)
             if is_single and has_host and listener["port"] == self.url.port:
                 yield from Gateway.at(self.facts, gateway).certificates(index, self.host)
         if self.addresses:  # a client may well have its own way to the address, such as curl's --resolve

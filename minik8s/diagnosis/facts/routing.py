@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from minik8s.apimachinery import meta, patterns
 from minik8s.apimachinery.meta import Object
-from minik8s.diagnosis.facts import certificates
+from minik8s.diagnosis.facts import names
 from minik8s.diagnosis.model import Ref
 
 CONTROLLERS = ("minik8s.io/ingress", "minik8s.io/gateway")
@@ -47,7 +47,7 @@ class Route(NamedTuple):
     def has_host(self, host: str) -> bool:
         """Return whether the route is for a host. In the Gateway API, a wildcard stands for any number of labels."""
         deep = self.owner["kind"] != "Ingress" and self.host.startswith("*.") and host.endswith(self.host[1:])
-        return not self.host or deep or certificates.covers(self.host, host)
+        return not self.host or deep or names.covers(self.host, host)
 
     def has_path(self, path: str) -> bool:
         """Return whether the route is for a path."""

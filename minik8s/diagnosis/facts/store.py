@@ -76,7 +76,8 @@ class Facts:
         self.reader = reader
         self.now = now
         #: The state of each component that the caller knows of.
-        self.states = {name: ComponentState.of(given) for name, given in (stopped or {}).items()}
+        given = (stopped or {}).items()
+        self.states = {name: ComponentState(state) if isinstance(state, str) else state for name, state in given}
         #: The same for those that do not work.
         self.stopped = {name: each for name, each in self.states.items() if each.state != "running"}
         self.ignores_policies = any(each.ignores_policies for each in self.states.values())
@@ -103,26 +104,6 @@ class Facts:
             self._known[key] = await reader.once(("fact", key), lambda: load(reader))
 
         raise Unread(gather)
-
-    @classmethod
-    def given(
-        cls, now: float = 0, obj: Object | None = None, events: Sequence[Object] = (), **kinds: list[Object] | None
-    ) -> "Facts":
-        """Return facts that consist of an object's ``events``, and of all objects of some ``kinds``."""
-        facts = cls(None, now)
-        for kind, objects in kinds.items():
-            facts._known["items", kind, "", ""] = objects
-            facts._known["items", kind, meta.namespace(obj) if obj else "", ""] = objects
-        if obj:
-            ref = Ref.from_object(obj)
-            facts._known["events", ref] = list(events)
-            facts._known["warnings", ref] = [event for event in events if event.get("type") == "Warning"]
-        return facts
-
-    def assume_object(self, ref: Ref, obj: Object | None) -> None:
-        """Take an object as read, or with None as missing."""
-        self._known[ref] = obj and {"kind": ref.kind, **obj}
-        self._known["missing", ref] = obj is None
 
     def skip(self, what: str) -> None:
         """Record something that the answer does not cover."""

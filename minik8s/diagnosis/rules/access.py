@@ -6,7 +6,7 @@ from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.diagnosis.facts import access, certificates, network, podspec
+from minik8s.diagnosis.facts import access, network, podspec
 from minik8s.diagnosis.facts.access import AdmissionPolicy, Binding, Refusal, Role, Webhook, Webhooks
 from minik8s.diagnosis.facts.store import ref_to
 from minik8s.diagnosis.model import Ref
@@ -202,6 +202,8 @@ def webhook_untrusted(it: Webhook) -> Seen:
     if not it.config.get("caBundle"):
         yield seen(field=field)
     elif len(secrets) == 1:
+        from minik8s.diagnosis.facts import certificates  # cryptography is slow to import
+
         host = f"{meta.name(it.service)}.{meta.namespace(it.service)}.svc"
         if defect := certificates.defect(secrets[0], [host], it.facts.now, typed=False):
             yield seen(field=field, secret=secrets[0], defect=defect)

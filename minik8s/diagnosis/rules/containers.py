@@ -172,7 +172,7 @@ def logs_errors(it: Container) -> Seen:
             reason="RequestsFail" if requests else "LogError",
             since=meta.format_time(failures[0].time),
             last=meta.format_time(failures[-1].time),
-            changes=is_failing and it.changes_before(failures[0].time),
+            changes=is_failing and it.config.changes_before(failures[0].time),
             request=requests[-1:],
             is_repeated=is_repeated,
             line=lines[-1],
@@ -216,7 +216,7 @@ def memory_unit(it: Container | Pod) -> Seen:
     """The memory limit is in the wrong unit. It also limits the volumes in memory, which then cannot be set up."""
     is_stuck = it.stage is Stage.SETUP if isinstance(it, Pod) else it.state is not State.FINE
     for container in it.containers if isinstance(it, Pod) else [it]:
-        limit = container.limit("memory")
+        limit = container.config.limit("memory")
         if limit and is_stuck and 0 < quantity.value(limit) < _LEAST_MEMORY:
             field = _MEMORY_LIMIT if container is it else container.field_path(_MEMORY_LIMIT)
             yield seen(field=field, limit=limit, is_milli="m" in limit, number=limit.rstrip("mkKi"))
@@ -232,7 +232,7 @@ def changed_by_admission(it: Container) -> Seen:
     """A failing container differs from its template: in its memory limit if it was killed for memory."""
     if it.state is State.FINE and not it.lines:
         return
-    changes = [change for change in it.drift if not change.field.startswith("resources") or change.before]
+    changes = [change for change in it.config.drift if not change.field.startswith("resources") or change.before]
     lowered = [change for change in changes if change.field == _MEMORY_LIMIT and it.is_oom_killed]
     named = [each for each in changes if it.line_naming(each.after or each.before)]
     blamed = [each for each in changes if each.field == "image" or each in named]
@@ -258,7 +258,7 @@ def out_of_memory(it: Container) -> Seen:
             firm_if(it.state is State.CRASHING or it.restarts > 1),
             basis=RECORDED,
             field=_MEMORY_LIMIT,
-            limit=it.limit("memory"),
+            limit=it.config.limit("memory"),
             is_default=f"memory limit for container {it.name}" in defaults,
         )
 
@@ -269,7 +269,7 @@ def out_of_memory(it: Container) -> Seen:
 @advises("Raise resources.limits.memory, or make the program use less.")
 def process_out_of_memory(it: Container) -> Seen:
     """The log or the kubelet's counters show that one of the container's processes ran out of memory."""
-    if (it.state is not State.FINE or it.lines) and (limit := it.limit("memory")):
+    if (it.state is not State.FINE or it.lines) and (limit := it.config.limit("memory")):
         line = it.line(r"\bKilled$|OutOfMemory|out of memory|MemoryError|cannot allocate mem")
         if (kills := bool(it.counters.get("oom_events_total"))) or line:
             yield seen(basis=RECORDED if kills else INFERRED, field=_MEMORY_LIMIT, limit=limit, kills=kills, log=[line])
@@ -398,7 +398,7 @@ def probe_path(it: Container) -> Seen:
     """The program refuses the probe's request, and logs no error of its own."""
     if it.probe and 400 <= it.probe.code < 500 and not it.errors:
         kinds = {"is_missing": it.probe.code in (404, 405), "is_guarded": it.probe.code in (401, 403)}
-        mounts = [f"{list(files)} at {mount['mountPath']}" for mount in it.mounts if (files := it.files(mount))]
+        mounts = [f"{list(files)} at {mount['mountPath']}" for mount in it.mounts if (files := it.config.files(mount))]
         yield seen(field=it.probe.field("path"), mounts=mounts, **kinds)
 
 
@@ -413,7 +413,7 @@ def probe_timeout(it: Container) -> Seen:
     """A probe times out, and the program logs no error."""
     if it.probe and _TIMED_OUT.search(it.probe.failure) and not any(map(logs.severity, it.records[-3:])):
         field = f"{it.probe.kind}Probe.timeoutSeconds"
-        yield seen(field=field, seconds=it.probe.spec.get("timeoutSeconds", 1), limit=it.limit("cpu"))
+        yield seen(field=field, seconds=it.probe.spec.get("timeoutSeconds", 1), limit=it.config.limit("cpu"))
 
 
 @refinement(RECORDED, proximate=True)

@@ -8,7 +8,8 @@ from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import meta
 from minik8s.diagnosis import wording
 from minik8s.diagnosis.facts import calls, logs, names, podspec, workloads
-from minik8s.diagnosis.facts.containers import Container, State, Variable
+from minik8s.diagnosis.facts.configuration import Variable
+from minik8s.diagnosis.facts.containers import Container, State
 from minik8s.diagnosis.rules.evidence import INFERRED, POSSIBLE, RECORDED, Seen, inferred_if, seen
 from minik8s.diagnosis.rules.programs import SHELLS
 from minik8s.diagnosis.rules.table import advises, refinement, says, shows
@@ -39,7 +40,7 @@ def _holds_service_address(container: Container, variable: Variable) -> bool:
 def blamed_setting(it: Container) -> Seen:
     """An error names one of the container's variables, its value, or a file from a ConfigMap."""
     for line in filterfalse(_is_unanswered, reversed(it.errors)):
-        for variable in it.variables.values():
+        for variable in it.config.variables.values():
             # An error quotes the address of a failed call whatever went wrong at the other end.
             if _holds_service_address(it, variable) and not logs.is_malformed_address(line):
                 continue
@@ -50,11 +51,11 @@ def blamed_setting(it: Container) -> Seen:
                 value = is_shown and variable.value in named and variable.value
                 basis = inferred_if(variable.name in named or _OBJECTION.search(line))
                 yield seen(basis=basis, field="env", variable=variable, value=value, source=variable.source, log=[line])
-        for mount in (mount for mount in it.mounts if it.config_map(mount).name):
-            settings = [name for name in it.files(mount) if not name.endswith((".sh", ".py"))]
+        for mount in (mount for mount in it.mounts if it.config.config_map(mount).name):
+            settings = [name for name in it.config.files(mount) if not name.endswith((".sh", ".py"))]
             path = next((name for name in settings if _names_file(line, name)), "")
             if path or re.search("(?i)config|setting|pars(e|ing)|yaml|json", line):
-                yield seen(basis=inferred_if(path), path=path, source=it.config_map(mount), log=[line])
+                yield seen(basis=inferred_if(path), path=path, source=it.config.config_map(mount), log=[line])
 
 
 @refinement(INFERRED, proximate=True)

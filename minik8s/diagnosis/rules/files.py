@@ -28,17 +28,17 @@ _KEYRING_DENIED = r"\b(keyctl\w*|add_key|request_key|keyring)\b.*(not implemente
 
 
 def _has_default_seccomp(it: Container) -> bool:
-    profile = it.security("seccompProfile")
+    profile = it.config.security("seccompProfile")
     is_default = isinstance(profile, dict) and profile.get("type") == "RuntimeDefault"
-    return is_default and not it.security("privileged")
+    return is_default and not it.config.security("privileged")
 
 
 def _file_volume(it: Container, mount: Object) -> str:
-    return next((each for each in _FILE_VOLUMES if each in it.volume(mount)), "")
+    return next((each for each in _FILE_VOLUMES if each in it.config.volume(mount)), "")
 
 
 def _user(it: Container) -> str:
-    return f"user {user}" if (user := it.security("runAsUser")) else "the container's user"
+    return f"user {user}" if (user := it.config.security("runAsUser")) else "the container's user"
 
 
 @refinement(INFERRED)
@@ -55,12 +55,12 @@ def _user(it: Container) -> str:
 def read_only(it: Container) -> Seen:
     """The program writes to a read-only volume or root file system."""
     line = it.line("read-only file ?system")
-    mount = it.mount_of(logs.last_path(line))
-    if mount or (line and it.security("readOnlyRootFilesystem")):
+    mount = it.config.mount_of(logs.last_path(line))
+    if mount or (line and it.config.security("readOnlyRootFilesystem")):
         is_covering = bool(re.search("mount ?point", line))
         path = logs.last_path(line) or "a file of the image"
         kind = _file_volume(it, mount)
-        sources = [source for source in it.volume(mount).values() if isinstance(source, dict)]
+        sources = [source for source in it.config.volume(mount).values() if isinstance(source, dict)]
         is_unasked = bool(mount) and not any(each.get("readOnly") for each in (mount, *sources))
         values = {"kind": kind, "is_covering": is_covering, "is_unasked": is_unasked}
         yield seen(field="volumeMounts", mount=mount, path=path, log=[line], **values)
@@ -75,7 +75,7 @@ def sub_path(it: Container) -> Seen:
     line = it.line("is a directory|not a directory|EISDIR")
     for mount in it.mounts:
         wanted = mount.get("subPath")
-        files = list(it.files(mount)) if wanted else []
+        files = list(it.config.files(mount)) if wanted else []
         if files and not any(f"{name}/".startswith(f"{wanted}/") for name in files):
             is_named = line or it.state is State.BLOCKED or it.line_naming(posixpath.basename(mount["mountPath"]))
             yield seen(spec_weight(it), basis=inferred_if(is_named), field="volumeMounts", mount=mount, files=files)
@@ -91,7 +91,7 @@ def sub_path(it: Container) -> Seen:
 @risky
 def seccomp(it: Container) -> Seen:
     """The runtime's default seccomp profile denies a call that needs no capability."""
-    is_default = not it.security("seccompProfile") and not it.security("privileged")
+    is_default = not it.config.security("seccompProfile") and not it.config.security("privileged")
     line = it.line(_KEYRING_DENIED if is_default else _SECCOMP_DENIED)
     did_without = logs.is_tolerated(line) or (it.has_exited and it.ended.get("exitCode") == 0)
     if line and not did_without and (is_default or _has_default_seccomp(it)):
@@ -146,13 +146,15 @@ def file_permission(it: Container) -> Seen:
     """The container's user may not read, write or run a file."""
     line = it.line(_DENIED)
     if path := logs.last_path(line):
-        mount = it.mount_of(path)
-        volume = it.volume(mount)
+        mount = it.config.mount_of(path)
+        volume = it.config.volume(mount)
         kind = _file_volume(it, mount)
         mode = volume[kind].get("defaultMode", 0o644) if kind else 0
         is_run = bool(_EXEC.search(line) or _RUN_BY_SH.search(line) or it.command[:1] == [path] or mode & 0o004)
         # Anybody may write to an emptyDir.
-        is_open = "emptyDir" in volume or it.security("fsGroup") is not None or it.security("runAsUser") == 0
+        is_open = (
+            "emptyDir" in volume or it.config.security("fsGroup") is not None or it.config.security("runAsUser") == 0
+        )
         yield seen(
             field="command" if is_run else "securityContext",
             log=[line],
@@ -173,7 +175,7 @@ def file_permission(it: Container) -> Seen:
 @risky
 def no_token(it: Container) -> Seen:
     """The program reads a service account token that is not mounted."""
-    if it.line(_NOT_FOUND) and (line := it.line(TOKEN_DIRECTORY)) and not it.mount_of(TOKEN_DIRECTORY):
+    if it.line(_NOT_FOUND) and (line := it.line(TOKEN_DIRECTORY)) and not it.config.mount_of(TOKEN_DIRECTORY):
         yield seen(log=[line])
 
 
@@ -199,11 +201,11 @@ def mounted_file(it: Container) -> Seen:
     line = it.line(_NOT_FOUND)
     if not (path := logs.last_path(line)):
         return
-    mount = it.mount_of(path)
-    others = [each for each in it.mounts if each is not mount and posixpath.basename(path) in it.files(each)]
-    if it.content(path).startswith("#!"):
-        yield seen(path=path, first_line=it.content(path).splitlines()[0][:80], log=[line])
-    elif (files := list(it.files(mount))) or others:
+    mount = it.config.mount_of(path)
+    others = [each for each in it.mounts if each is not mount and posixpath.basename(path) in it.config.files(each)]
+    if it.config.content(path).startswith("#!"):
+        yield seen(path=path, first_line=it.config.content(path).splitlines()[0][:80], log=[line])
+    elif (files := list(it.config.files(mount))) or others:
         yield seen(field="volumeMounts", path=path, mount=mount, files=files, others=others, log=[line])
 
 
@@ -214,7 +216,7 @@ def no_program(it: Container) -> Seen:
     """The image lacks the program."""
     line = it.line(_NOT_FOUND)
     is_run = _EXEC.search(line) or re.search("(:|command) not found", line)
-    if is_run and not it.mount_of(logs.last_path(line)):
+    if is_run and not it.config.mount_of(logs.last_path(line)):
         is_by_shell = it.ended.get("exitCode") == 127 or re.search(r"\bexec[: ]|sh: |line \d+: |command not", line)
         yield seen(basis=inferred_if(is_by_shell), field="command", log=[line])
 
@@ -250,7 +252,7 @@ def missing_file(it: Container) -> Seen:
         yield seen(
             field="volumeMounts",
             path=path,
-            mount=it.mount_of(path),
+            mount=it.config.mount_of(path),
             is_mount_point=any(mount["mountPath"].rstrip("/") == path.rstrip("/") for mount in it.mounts),
             own=own,
             elsewhere=elsewhere,
@@ -274,8 +276,8 @@ def missing_file(it: Container) -> Seen:
 def no_space(it: Container) -> Seen:
     """A volume, /dev/shm or the node's disk is full."""
     if line := it.line("no space left on device|ENOSPC|bus error|disk quota exceeded"):
-        mount = it.mount_of(logs.last_path(line))
-        volume = it.volume(mount)
+        mount = it.config.mount_of(logs.last_path(line))
+        volume = it.config.volume(mount)
         yield seen(
             basis=inferred_if("bus error" not in line.lower()),
             is_inotify=bool(re.search("(?i)inotify|file watchers", line)),

@@ -7,7 +7,8 @@ from minik8s.api.resourcequota import is_extended
 from minik8s.apimachinery import meta, quantity
 from minik8s.diagnosis import wording
 from minik8s.diagnosis.facts import podspec, verdicts
-from minik8s.diagnosis.facts.containers import Container, State, data_of
+from minik8s.diagnosis.facts.configuration import data_of
+from minik8s.diagnosis.facts.containers import Container, State
 from minik8s.diagnosis.facts.pods import Pod, Stage
 from minik8s.diagnosis.facts.storage import Claim
 from minik8s.diagnosis.facts.workloads import CronJob, serving_predecessor
@@ -234,7 +235,7 @@ def setup_fails(it: Pod) -> Seen:
 def missing_reference(it: Pod | Container | CronJob) -> Seen:
     """A ConfigMap, Secret or key that a variable or a volume needs is missing."""
     if isinstance(it, Container):
-        references = it.references()
+        references = it.config.references()
         is_felt = it.state is State.BLOCKED
     elif isinstance(it, Pod):
         references = it.references

@@ -8,7 +8,8 @@ import re
 from minik8s.apimachinery import meta
 from minik8s.diagnosis import wording
 from minik8s.diagnosis.facts import calls, logs, network, podspec
-from minik8s.diagnosis.facts.containers import Container, State, Variable
+from minik8s.diagnosis.facts.configuration import Variable
+from minik8s.diagnosis.facts.containers import Container, State
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.rules.evidence import (
     HINT,
@@ -64,8 +65,8 @@ def runs_as_root(it: Container) -> Seen:
 def carriage_returns(it: Container) -> Seen:
     """A script has Windows line endings."""
     paths = [path for word in it.command for path in logs.PATH.findall(word)] if it.lines else []
-    scripts = [path for path in paths if path.endswith(".sh") or it.content(path).startswith("#!")]
-    script = next((path for path in scripts if "\r\n" in it.content(path)[:200]), "")
+    scripts = [path for path in paths if path.endswith(".sh") or it.config.content(path).startswith("#!")]
+    script = next((path for path in scripts if "\r\n" in it.config.content(path)[:200]), "")
     if (line := it.line(r"\^M|\\r['\":]")) or script:
         yield seen(basis=RECORDED if script else INFERRED, script=script or "the script", log=[line])
 
@@ -79,7 +80,7 @@ def exec_format(it: Container) -> Seen:
     """The program is for another architecture, or a script lacks its first line."""
     if (line := it.line("exec format error|cannot execute binary file")) and not it.line("are damaged"):
         path = logs.last_path(line)
-        is_script = it.content(path)[:2] not in ("", "#!") or path.endswith((".sh", ".py"))
+        is_script = it.config.content(path)[:2] not in ("", "#!") or path.endswith((".sh", ".py"))
         yield seen(field="" if is_script else "image", script=is_script and path, log=[line])
 
 
@@ -140,14 +141,18 @@ def address_in_use(it: Container) -> Seen:
 def secret_encoding(it: Container) -> Seen:
     """A value from a Secret ends in a newline, or was encoded twice."""
     line = it.line(r"auth|password|credential|token|denied|login|invalid|\\n|401|mismatch|WRONGPASS")
-    shared = [variable.value for server in it.servers for variable in server.credentials] if line else []
+    shared = [variable.value for server in it.servers for variable in server.config.credentials] if line else []
     is_rejected = any(map(logs.is_rejection, it.lines))
-    files = [credential for credential in it.credentials if credential.name not in it.variables] if is_rejected else []
+    files = (
+        [credential for credential in it.config.credentials if credential.name not in it.config.variables]
+        if is_rejected
+        else []
+    )
 
-    for variable in (each for each in (*it.variables.values(), *files) if each.is_secret):
+    for variable in (each for each in (*it.config.variables.values(), *files) if each.is_secret):
         # A server with the same value may still strip its newline, and so may a program that reads it from a file.
         may_be_accepted = variable.value in shared or variable in files
-        is_refused = is_rejected and any(each.key == variable.key for each in it.credentials)
+        is_refused = is_rejected and any(each.key == variable.key for each in it.config.credentials)
         is_named = is_refused or it.line_naming(variable.name, variable.value.strip()) or it.line(r"\\n['\"]")
         evidence = {"variable": variable, "secret": variable.source, "log": [line], "basis": inferred_if(is_named)}
         if variable.value.endswith("\n") and variable.value.count("\n") == 1:
@@ -184,7 +189,7 @@ def unknown_user(it: Container) -> Seen:
     """A failing container logs in as a user that its database server does not have."""
     for server in it.servers if it.failures else ():
         users = {logs.unknown_user(record.text) for record in server.refused_logins} - {""}
-        for variable in it.variables.values():
+        for variable in it.config.variables.values():
             if _user_in(variable) in users:
                 yield seen(server=server.ref, variable=variable)
 
@@ -208,18 +213,20 @@ def _probe_has_credential(it: Container) -> bool:
     """Return whether a shell expands one of the container's credentials for the probe that is refused."""
     program, *words = (it.probe and it.probe.action.get("command")) or [""]
     expanded = re.findall(r"\$\{?(\w+)", " ".join(words)) if posixpath.basename(program) in SHELLS else []
-    return _is_probe_refused(it) and any(each.name in expanded for each in it.credentials)
+    return _is_probe_refused(it) and any(each.name in expanded for each in it.config.credentials)
 
 
 def _refusing_servers(it: Container) -> list[Container]:
     # What the container read from an object that has changed since is unknown, and cannot be compared.
-    is_comparable = _rejection(it) and not any(variable.source in it.outdated for variable in it.credentials)
+    is_comparable = _rejection(it) and not any(
+        variable.source in it.config.outdated for variable in it.config.credentials
+    )
     return list(filter(_expected, it.servers)) if is_comparable else []
 
 
 def _expected(server: Container) -> list[Variable]:
     flags = re.findall(r"(--(?:requirepass|password|token))[ =]['\"]?([^\s'\"$]+)", " ".join(server.command))
-    return [*server.credentials, *(Variable(f"argument {flag}", value) for flag, value in flags)]
+    return [*server.config.credentials, *(Variable(f"argument {flag}", value) for flag, value in flags)]
 
 
 @refinement(INFERRED)
@@ -231,8 +238,8 @@ def credential_differs(it: Container) -> Seen:
     """A server refuses the container, whose password or token is not among the server's."""
     servers = _refusing_servers(it)
     taken = {each.value for server in servers for each in _expected(server)}
-    held = {*(variable.value for variable in it.credentials), *re.split(r"""[\s'"=:@]""", " ".join(it.command))}
-    own = [variable for variable in it.credentials if variable.value not in taken]
+    held = {*(variable.value for variable in it.config.credentials), *re.split(r"""[\s'"=:@]""", " ".join(it.command))}
+    own = [variable for variable in it.config.credentials if variable.value not in taken]
     for server in servers:
         expected = _expected(server)
         if held.isdisjoint(each.value for each in expected):
@@ -248,8 +255,8 @@ def credential_differs(it: Container) -> Seen:
 def credential_in_volume(it: Container) -> Seen:
     """A server refuses the credential that both are given, which is newer than the server's data."""
     for server in [it] if _probe_has_credential(it) else _refusing_servers(it):
-        sources = [it.facts.get(each.source) for each in server.credentials if each.source]
-        for source, claim in itertools.product(filter(None, sources), server.claims):
+        sources = [it.facts.get(each.source) for each in server.config.credentials if each.source]
+        for source, claim in itertools.product(filter(None, sources), server.config.claims):
             changed = podspec.changed_at(source, "'f:data'")
             if meta.parse_time(changed) > meta.parse_time(claim["metadata"]["creationTimestamp"]) + _ONE_APPLY_SECONDS:
                 yield seen(source=source, changed=changed, server=server.ref, claim=claim, log=[_rejection(it)])
@@ -263,12 +270,12 @@ def credential_in_volume(it: Container) -> Seen:
 @advises("Compare that value, and the user's name, with what the server expects.")
 def credential_refused(it: Container) -> Seen:
     """A server refuses the container's credential. If that is the server's own, the reason is only a guess."""
-    if (line := _rejection(it)) and it.credentials:
+    if (line := _rejection(it)) and it.config.credentials:
         is_probed = _is_probe_refused(it)
         expected = {each.value for server in _refusing_servers(it) for each in _expected(server)}
-        is_shared = all(each.value in expected for each in it.credentials)
+        is_shared = all(each.value in expected for each in it.config.credentials)
         is_given = _probe_has_credential(it) if is_probed else is_shared
-        values = {"own": it.credentials, "is_probed": is_probed, "is_given": is_given}
+        values = {"own": it.config.credentials, "is_probed": is_probed, "is_given": is_given}
         yield seen(basis=inferred_if(not is_given), field="" if is_probed else "env", log=[line], **values)
 
 
@@ -281,7 +288,7 @@ def secret_address(it: Container) -> Seen:
     """A container fails to call something, and an address from a Secret, which is not shown, leads nowhere."""
     for address in it.secret_addresses if it.failures else ():
         call = calls.Call.at(it.facts, it.obj, address, False)
-        variable = it.variables[address.variable]
+        variable = it.config.variables[address.variable]
         is_plain = call.service and call.service["spec"].get("clusterIP") not in (None, "None")
         ports = [port.number for port in network.ports_of(call.service)] if call.service and is_plain else []
         if call.is_dangling or (address.port and ports and address.port not in ports):
@@ -335,11 +342,11 @@ def unexpanded(it: Container) -> Seen:
                 yield seen(
                     spec_weight(it), basis=basis, field="env", text=match[0], variable=entry["name"], late=match[2]
                 )
-            elif match[1] != "(" and match[2] in it.variables and it.errors:  # a program may expand these itself
+            elif match[1] != "(" and match[2] in it.config.variables and it.errors:  # a program may expand these itself
                 weight = firm_if(it.line(re.escape(match[0])), HINT)
                 yield seen(weight, field="env", text=match[0], variable=entry["name"], name=match[2])
     for name in re.findall(r"\$\(([A-Z_][A-Z0-9_]*)\)", " ".join(it.lines)):
-        if name not in it.variables:
+        if name not in it.config.variables:
             yield seen(field="env", name=name)
 
 
@@ -362,10 +369,14 @@ def missing_variable(it: Container) -> Seen:
     needed += re.findall(r"\b([A-Z]{3,})(?:: parameter|: unbound| is not set| is required| must be set)", line)
     entries = {each["name"]: str(each.get("valueFrom", "")) for each in it.spec.get("env") or ()}
     for name in [each for each in needed if not each.startswith(_NOT_VARIABLES)][:1]:
-        is_optional = "optional" in entries.get(name, "") and name not in it.variables
-        is_empty = name in it.variables and not it.variables[name].value and "ieldRef" not in entries.get(name, "")
-        if is_optional or is_empty or (name not in it.variables and name not in entries):
-            lowered = {each.lower(): variable for each, variable in it.variables.items()}
+        is_optional = "optional" in entries.get(name, "") and name not in it.config.variables
+        is_empty = (
+            name in it.config.variables
+            and not it.config.variables[name].value
+            and "ieldRef" not in entries.get(name, "")
+        )
+        if is_optional or is_empty or (name not in it.config.variables and name not in entries):
+            lowered = {each.lower(): variable for each, variable in it.config.variables.items()}
             alike = name.lower() if name.lower() in lowered else wording.closest(name.lower(), lowered)
             similar = None if is_empty else lowered.get(alike)
             is_link = name.endswith(("_SERVICE_HOST", "_SERVICE_PORT"))
@@ -403,12 +414,14 @@ def shadowed_variable(it: Container) -> Seen:
 @advises("Correct the reference's name and key, or create what it names; " + _RESTART)
 def optional_reference(it: Container) -> Seen:
     """An optional ConfigMap, Secret or key is missing."""
-    for reference in it.references(optional=True, with_volumes=True):
+    for reference in it.config.references(optional=True, with_volumes=True):
         target = it.facts.get(reference.target)
         keys = list((target or {}).get("data") or ())
         if it.facts.is_missing(reference.target) or (target and reference.key and reference.key not in keys):
             near = {} if target else it.facts.near_miss(reference.target)
-            if near.get("closest") in {str(each.target) for each in it.references(optional=True, with_volumes=True)}:
+            if near.get("closest") in {
+                str(each.target) for each in it.config.references(optional=True, with_volumes=True)
+            }:
                 near = {}  # it names that one too, so this is a spare and no misspelling
             is_typo = near.get("closest") or wording.closest(reference.key, keys)
             weight = SUSPECT if is_typo and (it.state is not State.FINE or it.lines) else HINT
@@ -439,8 +452,8 @@ def missing_object(it: Container) -> Seen:
 @advises("If the new values are right, restart the pods to give them those (mk8s rollout restart).")
 def stale_configuration(it: Container) -> Seen:
     """A ConfigMap or Secret changed after the container had read it for good."""
-    for reference, changed in it.outdated.values():
-        is_refused = _rejection(it) and any(each.source == reference.target for each in it.credentials)
+    for reference, changed in it.config.outdated.values():
+        is_refused = _rejection(it) and any(each.source == reference.target for each in it.config.credentials)
         yield seen(
             SUSPECT, basis=inferred_if(is_refused), target=reference.target, reference=reference, changed=changed
         )

@@ -4,7 +4,7 @@ import re
 from typing import Any
 
 from minik8s.apimachinery import meta
-from minik8s.diagnosis.facts import certificates, names, network, podspec, routing
+from minik8s.diagnosis.facts import names, network, podspec, routing
 from minik8s.diagnosis.facts.containers import Container
 from minik8s.diagnosis.facts.gateways import Certificate, Forward, Gateway, HTTPRoute, Ingress
 from minik8s.diagnosis.facts.policies import ANYBODY
@@ -105,9 +105,9 @@ def tls_hosts(it: Ingress) -> Seen:
     """The TLS hosts of an Ingress are not those of its rules, or lack that of a request."""
     ruled = [rule.get("host", "") for rule in it.spec.get("rules") or ()]
     secured = [host for entry in it.spec.get("tls") or () for host in entry.get("hosts") or ruled]
-    bare = [host for host in ruled if host and not any(certificates.covers(each, host) for each in secured)]
-    unused = [each for each in secured if not any(certificates.covers(each, host) for host in ruled)]
-    if it.tls_host and not any(not each or certificates.covers(each, it.tls_host) for each in secured):
+    bare = [host for host in ruled if host and not any(names.covers(each, host) for each in secured)]
+    unused = [each for each in secured if not any(names.covers(each, host) for host in ruled)]
+    if it.tls_host and not any(not each or names.covers(each, it.tls_host) for each in secured):
         yield seen(field="spec.tls", reason="NoCertificate")
     elif bare and unused and not it.is_request:
         yield seen(field="spec.tls", reason="TLSHostMismatch", bare=bare, unused=unused)
@@ -126,6 +126,8 @@ def request_limits(it: Ingress) -> Seen:
 @advises("Use a valid certificate for the host: mk8s create secret tls NAME{obj:flag} --cert=FILE --key=FILE")
 def bad_certificate(it: Certificate) -> Seen:
     """A certificate is malformed, does not fit its key, is out of date, or is for other hosts."""
+    from minik8s.diagnosis.facts import certificates  # cryptography is slow to import
+
     secret = it.facts.get(it.secret)
     if secret and (defect := certificates.defect(secret, it.hosts, it.facts.now, typed=it.typed)):
         yield seen(obj=secret, defect=defect)
@@ -189,7 +191,8 @@ def prefix_unknown(it: Forward) -> Seen:
     """A route passes on a prefix that its application shows no sign of knowing. Alone, it is only a note."""
     servers = it.prefixed_servers
     texts = [
-        f"{each.spec} {each.log} {each.variables} {[each.files(mount) for mount in each.mounts]}" for each in servers
+        f"{each.spec} {each.log} {each.config.variables} {[each.config.files(mount) for mount in each.mounts]}"
+        for each in servers
     ]
     prefix = it.route.path.rstrip("/")
     if servers and not any(prefix in text for text in texts):
