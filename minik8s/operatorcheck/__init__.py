@@ -6,7 +6,7 @@ faults are those of Sieve (Sun et al., OSDI 2022), plus failed writes.
 
 The entry points are :mod:`.command` for the command line and :mod:`.crashpoints` for tests. Read in this order:
 
-- pure: :mod:`.checkpoint` (the state after a step), :mod:`.baseline` and :mod:`.relations` (the comparison),
+- pure: :mod:`.checkpoint` (the state after a step), :mod:`.baseline` (the comparison),
   :mod:`.points` (the faults to try), :mod:`.harm` (wrong runs by cause), :mod:`.audit`, :mod:`.health` and
   :mod:`.rbac` (what undisturbed runs show), :mod:`.edits` and :mod:`.transitions` (changed fields), :mod:`.report`
 - one run: :mod:`.recorder`, :mod:`.proxy`, :mod:`.injector`, :mod:`.run`

@@ -4,13 +4,12 @@
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from os.path import commonprefix
 from typing import Literal, NamedTuple
 
-from minik8s.operatorcheck import relations
 from minik8s.operatorcheck.checkpoint import Checkpoint, Ref, Version
 from minik8s.operatorcheck.health import GOOD_CONDITION
 
@@ -28,6 +27,9 @@ _HANDLER_RESULT = re.compile(r"status\.\w*(_|resume)")
 
 #: The values of one path in the objects that share an identity, sorted. Empty if none of them has the path.
 _Values = tuple[str, ...]
+#: An object's identity, and the path of a field in it.
+Place = tuple[Ref, str]
+Values = Mapping[Place, str]
 
 
 class Difference(NamedTuple):
@@ -127,7 +129,7 @@ class _View:
         return self._fields[identity]
 
     @cached_property
-    def tokens(self) -> relations.Values:
+    def tokens(self) -> Values:
         """The values that may take part in a relation, of the objects that have an identity to themselves."""
         return {
             (identity, path): value
@@ -150,7 +152,7 @@ class Baseline:
     def __init__(self, runs: Sequence[Sequence[Checkpoint]]) -> None:
         self.steps = 0
         self._views: list[list[_View]] = []
-        self._relations: dict[int, list[list[relations.Place]]] = {}
+        self._relations: dict[int, list[list[Place]]] = {}
         self.extend(runs)
 
     def extend(self, runs: Sequence[Sequence[Checkpoint]]) -> None:
@@ -192,8 +194,8 @@ class Baseline:
 
     def _broken_relations(self, step: int, actual: _View) -> Iterator[Difference]:
         if step not in self._relations:
-            self._relations[step] = relations.equal_places([view.tokens for view in self._views[step]])
-        for (ref, path), (other_ref, other_path) in relations.broken(self._relations[step], actual.tokens):
+            self._relations[step] = _equal_places([view.tokens for view in self._views[step]])
+        for (ref, path), (other_ref, other_path) in _unequal_places(self._relations[step], actual.tokens):
             text = f"{ref}: {path} differs from {other_path} of {other_ref}; without a fault they are equal"
             yield Difference("unequal", ref, path, text)
 
@@ -361,3 +363,20 @@ def _excerpts(*texts: str) -> list[str]:
     end = start + _SHOWN
     lead = "..." if start else ""
     return [lead + text[start:end] + ("..." if len(text) > end else "") for text in texts]
+
+
+def _equal_places(runs: Sequence[Values]) -> list[list[Place]]:
+    """Return the sets of places that share a random value in each run, such as a password in two Secrets."""
+    by_values = defaultdict(list)
+    for place in sorted(runs[0]):
+        if all(place in run for run in runs):
+            by_values[tuple(run[place] for run in runs)].append(place)
+    return [places for values, places in by_values.items() if len(places) > 1 and len(set(values)) > 1]
+
+
+def _unequal_places(relations: Sequence[Sequence[Place]], values: Values) -> Iterator[tuple[Place, Place]]:
+    """Yield two places with different values for each relation that no longer holds. Absent places do not count."""
+    for relation in relations:
+        places = [place for place in relation if place in values]
+        if others := [place for place in places if values[place] != values[places[0]]]:
+            yield places[0], others[0]

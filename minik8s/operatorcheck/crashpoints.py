@@ -74,14 +74,12 @@ class _Attempt:
 class Explorer:
     """Runs one exploration; see :meth:`testing.faults.Faults.explore_crashes`.
 
-    ``run`` runs a coroutine, and ``clear`` resets the API server's fault injector. ``call`` and ``hang`` are unused.
+    ``run`` runs a coroutine, and ``clear`` resets the API server's fault injector.
     """
 
     cluster: ExploredCluster
     run: Callable[[Any], Any]
-    call: Callable[..., list[Any]]
     clear: Callable[[], None]
-    hang: Callable[[int], object]
     client: str
     settle: float
     timeout: float

@@ -16,19 +16,22 @@
 - :mod:`testing.clients`: preconfigured third-party clients
 """
 
+import importlib
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from minik8s.testing.cluster import Cluster
+    from minik8s.testing.clock import Clock
+    from minik8s.testing.cluster import Cluster, ExternalClusterError, KubectlError
+    from minik8s.testing.faults import FaultRule, Faults
+    from minik8s.testing.objects import NotInTime
+
+__all__ = ["Clock", "Cluster", "ExternalClusterError", "FaultRule", "Faults", "KubectlError", "NotInTime"]
+#: The modules of the names that are not in :mod:`.cluster`.
+_MODULES = {"Clock": "clock", "FaultRule": "faults", "Faults": "faults", "NotInTime": "objects"}
 
 
 def __getattr__(name: str) -> Any:
-    """Import ``Cluster`` lazily, because pytest imports this package even in runs that use no cluster."""
-    if name != "Cluster":
+    """Import a name on first use, because pytest imports this package even in runs that use no cluster."""
+    if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from minik8s.testing.cluster import Cluster
-
-    return Cluster
-
-
-__all__ = ["Cluster"]
+    return getattr(importlib.import_module(f"{__name__}.{_MODULES.get(name, 'cluster')}"), name)

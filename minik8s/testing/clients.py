@@ -4,8 +4,6 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any
 
-from minik8s.kubeclient import Config
-
 if TYPE_CHECKING:
     from minik8s.testing.cluster import Cluster
 
@@ -52,7 +50,7 @@ def httpx(cluster: "Cluster") -> Any:
 
     config = cluster.client.config
     if config.server != cluster.url:  # a simulated cluster's own client has an address that exists only inside it
-        config = Config.load(str(cluster.kubeconfig))
+        config = config.load(str(cluster.kubeconfig))
     headers = [(name.encode(), value.encode("latin-1")) for name, value in cluster.client.identity().items()]
     return httpx.Client(
         base_url=config.server,

@@ -80,17 +80,31 @@ class Certificate(NamedTuple):
 class Cluster:
     """A temporary cluster that starts on construction and is removed by ``close``.
 
-    ``nodes``, ``runtime``, ``etcd``, ``apiservers``, ``layout``, ``kubernetes_version`` and ``config`` are as for
-    ``mk8s up``. With ``context``, it instead connects to that context of your kubeconfig and starts or removes
-    nothing. The ``namespace`` attribute is the default namespace. ``faults`` starts it for fault injection. All
-    methods block, and any thread may call them.
+    The keywords from ``nodes`` to ``config`` are the flags of ``mk8s up``, and None takes a flag's default. ``faults``
+    starts it for fault injection. With ``context``, it instead connects to that context of your kubeconfig and starts
+    or removes nothing. Further ``options`` are internal, and can change in any release.
+
+    The ``namespace`` attribute is the default namespace. All methods block, and any thread may call them.
 
     On macOS, choose ``provider="compose"`` for real pods, ``hollow_nodes=1`` for pods that run no program, or
     ``nodes=0``.
     """
 
     def __init__(
-        self, *, context: str = "", config: str | os.PathLike[str] = "", faults: bool = False, **options: Any
+        self,
+        *,
+        nodes: int | None = None,
+        hollow_nodes: int | None = None,
+        runtime: str | None = None,
+        etcd: int | None = None,
+        apiservers: int | None = None,
+        layout: str | None = None,
+        provider: str | None = None,
+        kubernetes_version: str | None = None,
+        config: str | os.PathLike[str] = "",
+        faults: bool = False,
+        context: str = "",
+        **options: Any,
     ) -> None:
         settings = ClusterConfig.load(options.pop("settings", {}))
         if faults:
@@ -105,7 +119,10 @@ class Cluster:
                 self._kept = temporary.create_home()  # holds the credentials, and is removed when this process ends
                 self.kubeconfig = external.kubeconfig(context, self._kept.folder)
             else:
-                requested = UpOptions(**options, config=settings)
+                requested = UpOptions(
+                    nodes=nodes, hollow_nodes=hollow_nodes, runtime=runtime, etcd=etcd, apiservers=apiservers,
+                    layout=layout, provider=provider, kubernetes_version=kubernetes_version, config=settings, **options,
+                )  # fmt: skip
                 # `up` runs its own event loop; a separate thread leaves the caller's loop untouched.
                 with ThreadPoolExecutor(1) as thread:
                     self.own, manifests = thread.submit(_start, os.fspath(config), requested).result()
@@ -147,8 +164,6 @@ class Cluster:
         """
         __tracebackhide__ = True
         return self._background.run(self.objects.apply(read(manifests), namespace or self.namespace))
-
-    load_manifests = apply
 
     def get(self, reference: str, namespace: str = "") -> Object:
         """Return the object named by a reference such as ``deployment/web``. Raises ApiError (``not_found``) if it is

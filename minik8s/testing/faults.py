@@ -142,11 +142,7 @@ class Faults:
         state after ``timeout`` seconds.
         """
         __tracebackhide__ = True
-
-        def hang(nth: int) -> FaultRule:
-            return self._add("hang", "", {"nth": nth, "client": client})
-
-        explorer = Explorer(self._cluster, self._run, self._call, self.clear, hang, client, settle, timeout)
+        explorer = Explorer(self._cluster, self._run, self.clear, client, settle, timeout)
         return explorer.explore([os.fspath(word) for word in command], env or {}, scenario, state, write)
 
     def _add(self, fault: str, kind: str, match: dict[str, Any]) -> FaultRule:

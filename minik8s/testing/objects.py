@@ -3,6 +3,7 @@
 """
 
 import asyncio
+import hmac
 import os
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -11,12 +12,12 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.describe import events_about
 from minik8s.cli.cmd.wait import WaitCondition
 from minik8s.cli.resource import manifests
+from minik8s.cli.resource.last_applied import LAST_APPLIED
 from minik8s.cli.util.discovery import ApiResource, DiscoveryCache
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.restmapper import RESTMapper
 from minik8s.diagnosis import Diagnosis, diagnose
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError, Client
-from minik8s.testing.secrets import concealed
 from minik8s.util.formats.yamlwriter import dump
 
 #: A path, the text of a manifest, an object, or several of them.
@@ -28,6 +29,8 @@ FIELD_MANAGER = "mk8s-testing"
 #: A failure message omits the spec of an object that has more lines than this.
 _LONG = 60
 _CRD = "CustomResourceDefinition"
+#: Random, so that a digest says whether two values of one test run are equal, and nothing else.
+_KEY = os.urandom(32)
 
 
 class NotInTime(AssertionError, TimeoutError):
@@ -258,3 +261,22 @@ def format_event(event: Object) -> str:
 
 def _indented(text: str) -> str:
     return "\n".join(f"  {line}" for line in text.splitlines())
+
+
+def concealed(obj: Object) -> Object:
+    """Return an object for a failure message, which ends up in CI logs: a Secret gets a digest for each value."""
+    if obj.get("kind") != "Secret":
+        return obj
+    result = dict(obj)
+    for field in ("data", "stringData"):
+        if obj.get(field):
+            result[field] = {key: _digest(value) for key, value in obj[field].items()}
+    annotations = obj["metadata"].get("annotations") or {}
+    if LAST_APPLIED in annotations:
+        hidden = {**annotations, LAST_APPLIED: _digest(annotations[LAST_APPLIED])}
+        result["metadata"] = {**obj["metadata"], "annotations": hidden}
+    return result
+
+
+def _digest(value: str) -> str:
+    return f"<hidden {hmac.new(_KEY, value.encode(), 'sha256').hexdigest()[:12]}>"

@@ -1,4 +1,4 @@
-"""The pytest plugin. Every pytest run loads it, so it imports nothing until a test requests a cluster."""
+"""The pytest plugin. Every pytest run loads it, so it imports next to nothing until a test requests a cluster."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import copy
 import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack
 from importlib.machinery import ModuleSpec, PathFinder
 from typing import TYPE_CHECKING, Any
@@ -14,6 +15,7 @@ import pytest
 
 from minik8s import USE_WSL
 from minik8s.pytestversion import TOO_OLD, hookimpl, stash_key
+from minik8s.testing import clients
 
 if TYPE_CHECKING:
     from minik8s.testing.clock import Clock
@@ -233,8 +235,6 @@ def _clusters(request: pytest.FixtureRequest) -> Iterator[Callable[[dict[str, An
         pytest.fail(USE_WSL, pytrace=False)
     if TOO_OLD:
         pytest.fail(TOO_OLD, pytrace=False)
-    from concurrent.futures import ThreadPoolExecutor
-
     from minik8s.testing.cluster import Cluster
 
     started: dict[str, Cluster] = {}
@@ -293,8 +293,6 @@ def kubectl(cluster: Cluster, namespace: str) -> Callable[..., str]:
 @pytest.fixture
 def kubernetes_client(cluster: Cluster, namespace: str) -> Any:
     """An ApiClient of the official Python client, connected to the cluster."""
-    from minik8s.testing import clients
-
     with clients.kubernetes(cluster) as client:
         yield client
 
@@ -302,24 +300,18 @@ def kubernetes_client(cluster: Cluster, namespace: str) -> Any:
 @pytest.fixture
 def kr8s_client(cluster: Cluster, namespace: str) -> Any:
     """A kr8s Api, connected to the cluster and using the test's namespace."""
-    from minik8s.testing import clients
-
     return clients.kr8s(cluster)
 
 
 @pytest.fixture
 def lightkube_client(cluster: Cluster, namespace: str) -> Any:
     """A lightkube Client, connected to the cluster and using the test's namespace."""
-    from minik8s.testing import clients
-
     return clients.lightkube(cluster)
 
 
 @pytest.fixture
 def httpx_client(cluster: Cluster) -> Any:
     """An httpx Client with the API server's address and credentials."""
-    from minik8s.testing import clients
-
     with clients.httpx(cluster) as client:
         yield client
 

@@ -13,7 +13,7 @@ MAX_SIGNATURE_COLUMNS = 80
 #: Aliases that only a module's own code needs.
 SPELLED_OUT = {"Found": "list[Object]", "Names": "list[str]"}
 #: Classes whose instances a ``Cluster`` provides. Users do not construct them.
-PROVIDED = ("testing.clock.Clock", "testing.faults.Faults", "testing.faults.FaultRule")
+PROVIDED = ("testing.Clock", "testing.Faults", "testing.FaultRule")
 INTRODUCTION = """# Python API
 
 <!-- fmt:off -->
@@ -45,9 +45,9 @@ SECTIONS = (
             "testing.Cluster": "apply get list delete wait_for wait_until why kubectl logs port_forward fresh_namespace load_image "
             "build_image certificate snapshot restore status kill reboot components nodes environment clock faults "
             "home close",
-            "testing.objects.NotInTime": "",
-            "testing.cluster.KubectlError": "",
-            "testing.cluster.ExternalClusterError": "",
+            "testing.NotInTime": "",
+            "testing.KubectlError": "",
+            "testing.ExternalClusterError": "",
         },
     ),
     Section(
@@ -55,7 +55,7 @@ SECTIONS = (
         "A test can move the cluster's time forward, so that schedules and expiry dates come due.",
         "test_clock.py",
         {
-            "testing.clock.Clock": "now advance",
+            "testing.Clock": "now advance",
         },
     ),
     Section(
@@ -63,9 +63,9 @@ SECTIONS = (
         "The API server can fail or hold back chosen requests. [Faults](../user/faults.md) is the guide.",
         "test_faults.py",
         {
-            "testing.faults.Faults": "hold delay close_watch expire_watch stale_read conflict throttle timeout random log clear "
+            "testing.Faults": "hold delay close_watch expire_watch stale_read conflict throttle timeout random log clear "
             "explore_crashes",
-            "testing.faults.FaultRule": "fired wait release",
+            "testing.FaultRule": "fired wait release",
         },
     ),
     Section(
