@@ -6,6 +6,7 @@ An exercise is a folder below ``exercises/``, and docs/user/learn.md describes i
 - :mod:`.course` keeps the learner's folder, progress and cluster.
 - :mod:`.lab` is the cluster as an exercise's ``check.py`` sees it, and runs the checks.
 - :mod:`.build` does the same for exercises in which the learner writes a part of minik8s.
+- :mod:`.carryover` and :mod:`.migrations` bring a file of an earlier version up to date.
 - :mod:`.grading` judges handed-in files, and a teacher's exercises.
 - :mod:`.commands` has the commands.
 """

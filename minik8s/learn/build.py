@@ -6,6 +6,7 @@ judged by the exercise's ``setup.yaml`` and ``check.py`` as in any other track.
 """
 
 import hashlib
+import importlib.metadata
 import itertools
 import json
 import os
@@ -106,7 +107,7 @@ def _passing_code(course: Course, exercise: Exercise) -> bytes:
     if not learner_file(course, exercise).is_file():
         return b""
     code = _update(course, exercise)
-    if course.record().passed.get(exercise.name) != _digest(code):
+    if course.record().passed.get(exercise.name) != _pass_digest(code):
         course.progress.note(f"checking your {exercise.name}")
         last = [*run_cases(course, exercise)][-1]
         has_failed = bool(last.seen)
@@ -120,7 +121,7 @@ def _record_pass(course: Course, exercise: Exercise, code: bytes) -> None:
     if _existing_file(course, exercise).read_bytes() != code:
         raise CourseError("your file has changed during the check: check it again")
     with course.recording() as record:
-        record.passed[exercise.name] = _digest(code)
+        record.passed[exercise.name] = _pass_digest(code)
 
 
 def _update(course: Course, exercise: Exercise) -> bytes:
@@ -148,6 +149,11 @@ def _update(course: Course, exercise: Exercise) -> bytes:
 
 def _stamp(build: Build) -> str:
     return f"\n\n{_STAMP}{_digest(build.emptied().encode())}\n"
+
+
+def _pass_digest(code: bytes) -> str:
+    """A pass holds for one version only: in another, something that the code imports may have moved."""
+    return _digest(importlib.metadata.version("minik8s").encode() + code)
 
 
 def _digest(code: bytes) -> str:

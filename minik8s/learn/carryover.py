@@ -4,6 +4,8 @@ import ast
 import copy
 import textwrap
 
+from minik8s.learn.migrations import RENAMED
+
 _IMPORTS = (ast.Import, ast.ImportFrom)
 
 
@@ -65,5 +67,6 @@ def _span(node: ast.stmt) -> slice:
 
 def _source(text: str, node: ast.stmt) -> str:
     if isinstance(node, _IMPORTS):
-        return textwrap.indent(f"{ast.unparse(node)}\n", " " * node.col_offset)
+        line = ast.unparse(node)
+        return textwrap.indent(f"{RENAMED.get(line, line)}\n", " " * node.col_offset)
     return "\n".join(text.split("\n")[_span(node)]) + "\n"

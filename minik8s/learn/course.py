@@ -59,7 +59,7 @@ class Record(BaseModel):
     #: Digests of what the snapshot does not restore: the cluster's settings and code, and its list of images.
     settings: str = ""
     images: str = ""
-    #: By Build exercise, the digest of the file that last passed its cases.
+    #: By Build exercise, the digest of the file that last passed its cases, and of our version.
     passed: dict[str, str] = {}
 
 

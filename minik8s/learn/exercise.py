@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints, model_validator
 
-from minik8s.learn import CourseError
+from minik8s.learn import CourseError, migrations
 from minik8s.learn.buildspec import Build
 from minik8s.scenario import ScenarioError, loader
 from minik8s.util.formats import reader
@@ -122,7 +122,8 @@ class Exercise:
         path = str(self.folder / "check.py")
         lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == path]
         place = f"{path}:{lines[-1]}" if lines else path
-        return CourseError(f"the exercise {self.name} failed to run: {place}: {type(error).__name__}: {error}")
+        advice = migrations.advice(error, Path(path))
+        return CourseError(f"the exercise {self.name} failed to run: {place}: {type(error).__name__}: {error}{advice}")
 
 
 def find(*roots: Path) -> list[Exercise]:

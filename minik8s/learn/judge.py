@@ -13,9 +13,11 @@ import traceback
 from collections.abc import Callable, Iterator
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from importlib.util import spec_from_file_location
+from pathlib import Path
 from types import CodeType, FrameType
 from typing import NoReturn
 
+from minik8s.learn import migrations
 from minik8s.learn.story import Case, Failure, Story
 
 #: The watchdog counts CPU time, so that a busy machine fails no right answer.
@@ -76,7 +78,7 @@ class _Judge:
         except KeyboardInterrupt:
             raise
         except BaseException as error:
-            self._fail(self._describe(error))
+            self._fail(self._describe(error) + migrations.advice(error, Path(self._file)))
         finally:
             signal.setitimer(signal.ITIMER_PROF, 0)
             sys.stdout = sys.__stdout__
@@ -146,7 +148,10 @@ def _main(check: str, module: str, file: str, functions: str, replay: str = "") 
     sys.meta_path.insert(0, _LearnerModule(module, file))
     judge = _Judge(file, functions.split(","), live=bool(replay))
     judge.run("Python can import your file.", "", 0, lambda _: __import__(module))
-    defined = runpy.run_path(check)
+    try:
+        defined = runpy.run_path(check)
+    except ImportError as error:
+        sys.exit(f"{check}: {error}{migrations.advice(error, Path(check))}")
     cases = {name.replace("_", "-"): case for name, case in defined.items() if isinstance(case, Case)}
     if replay:
         return _replay(judge, cases, replay)
