@@ -35,7 +35,7 @@ run_steps() {
     fi
     # Prefer the distribution's Python for .venv: it is built with PGO, and a version manager's default build is slower.
     PATH=/usr/bin:$PATH MK8S_EXTRA=dev ./mk8s --help >/dev/null
-    .venv/bin/python -c 'from minik8s.testrunner.prerequisites import SUITE, ensure; exit(ensure(SUITE) or 0)'
+    .venv/bin/python -c 'from tests.runner.prerequisites import SUITE, ensure; exit(ensure(SUITE) or 0)'
 
     local name began code failed=0 results=()
     trap stop EXIT

@@ -35,9 +35,9 @@ import docker
 from benchmarks import tables
 from benchmarks.startup import ROOT
 from benchmarks.startup_pairs import busy_seconds
-from minik8s.testrunner import pinned
 from minik8s.util.host import system
 from tests.e2e.private_engine import private_engine
+from tests.runner import pinned
 
 _ALONE = "the engine alone"
 _IMAGE = "box:1"

@@ -27,8 +27,8 @@ from benchmarks import tables
 from benchmarks.jobs import RATE_LIMITS, start_etcd
 from benchmarks.podjobs import IMAGE, Jobs, shell
 from benchmarks.startup import ROOT
-from minik8s.testrunner import pinned
 from tests.e2e.private_engine import private_engine
+from tests.runner import pinned
 
 _OURS = {"root": "", "user": "", "containerd": "--runtime containerd", "docker": "--runtime docker"}
 _SIDES = (*_OURS, *RATE_LIMITS)

@@ -31,7 +31,7 @@ import minik8s
 from benchmarks import api, tables
 from benchmarks.published import BENCHMARKS, PAGE, README, Benchmark, Versions
 from benchmarks.startup import ROOT
-from minik8s.testrunner import pinned
+from tests.runner import pinned
 
 _ALWAYS_NEEDED = ("unshare", "nsenter", "setpriv", "ip", "dpkg-query")
 _PACKAGE_VERSION = "dpkg-query --show --showformat=${source:Upstream-Version}"

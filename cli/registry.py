@@ -51,7 +51,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "token create": (".local.join", "Create a bootstrap token for mk8s join"),
         "token list": (".local.join", "List the bootstrap tokens"),
         "token delete": (".local.join", "Revoke a bootstrap token"),
-        "test": ("minik8s.testrunner.command", "Run the project's checks and tests"),
+        "test": (".local.selftest", "Run the project's checks and tests"),
         "learn": ("minik8s.learn.commands", "Learn Kubernetes by exercises: list them, with your progress"),
         "learn start": ("minik8s.learn.commands", "Set up an exercise on the course's own cluster, and show its task"),
         "learn check": (

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.testrunner.pinned import KUBECTL
-from minik8s.testrunner.prerequisites import KUBECTL_VERSION
+from tests.runner.pinned import KUBECTL
+from tests.runner.prerequisites import KUBECTL_VERSION
 
 
 @functools.cache

@@ -13,7 +13,7 @@ from collections import Counter
 
 import pytest
 
-from minik8s.testrunner.prerequisites import is_available
+from tests.runner.prerequisites import is_available
 
 #: Whether this run is inside the guest (see tests/guest/test_ipvs.py), whose kernel has IPVS and SCTP.
 IN_GUEST = bool(os.environ.get("MK8S_TEST_IN_GUEST"))

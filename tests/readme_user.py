@@ -18,9 +18,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from minik8s.checkout import ROOT
-from minik8s.testrunner import prerequisites
 from tests.docs.output import examples
 from tests.production import recording_server
+from tests.runner import prerequisites
 
 #: How this machine reaches its package registries. A login would get nothing else from root's environment.
 _INHERITED = re.compile(r"(PIP|UV|SSL_CERT)_\w+|\w+_CA_BUNDLE|\w+_proxy|\w+_PROXY|LANG")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.testrunner import prerequisites
+from tests.runner import prerequisites
 
 REPOSITORY = Path(__file__).resolve().parent.parent
 _NOT_QUICK = ("root", "docker", "binary", "long")

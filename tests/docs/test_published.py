@@ -8,7 +8,7 @@ import pytest
 from benchmarks import api, tables
 from benchmarks.published import BENCHMARKS, PAGE, README
 from minik8s.checkout import ROOT
-from minik8s.testrunner.prerequisites import SUITE
+from tests.runner.prerequisites import SUITE
 
 FIRST = "<!-- measured: a -->\nold\n<!-- end: a -->\n"
 SECOND = "<!-- measured: ab -->\n<!-- end: ab -->\n"

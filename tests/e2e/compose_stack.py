@@ -15,11 +15,11 @@ from unittest import mock
 
 import pytest
 
-from minik8s.testrunner.pinned import docker_suite
 from tests import cleanlogs
 from tests.e2e.clone import copy_work_tree
 from tests.e2e.private_engine import PrivateEngine, private_engine
 from tests.e2e.running import ROOT
+from tests.runner.pinned import docker_suite
 
 #: What a test needs in order to use :func:`fresh_clone`.
 MARKS = [

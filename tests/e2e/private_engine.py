@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 from resource import RLIMIT_NOFILE, getrlimit
 
-from minik8s.testrunner import pinned
+from tests.runner import pinned
 from tests.waiting import eventually
 
 #: The namespaces' PID 1. It reaps orphans, and when its stdin closes the kernel kills everything else.

@@ -73,7 +73,7 @@ def test_a_learners_own_import_that_has_moved_is_named_with_its_new_place(folder
     edit(course, "commit", STUB, f"{moved}; Backoff" if is_in_function else "Backoff")
     if not is_in_function:
         edit(course, "commit", "\nfrom minik8s", f"\n{moved}\nfrom minik8s")
-    assert "Write instead: from minik8s.util.backoff import Backoff\n" in last_seen(course, "commit")
+    assert "Write instead: from minik8s.util.backoff import Backoff" in last_seen(course, "commit")
 
 
 def test_an_answer_that_passed_on_the_old_version_is_judged_again_before_a_cluster_runs_on_it(folders, monkeypatch):
@@ -90,7 +90,9 @@ def own_exercise(folder, check):
     """Add the manual's exercise, with these lines at the top of its check."""
     path = folder / "exercises/homework/01-more-pods/check.py"
     path.parent.mkdir(parents=True)
-    path.write_text(f'{check}\ndef check_three(lab):\n    """Three pods answer."""\n    lab.ready_pods("deployment/web")\n')
+    path.write_text(
+        f'{check}\ndef check_three(lab):\n    """Three pods answer."""\n    lab.ready_pods("deployment/web")\n'
+    )
     return Course(folder).exercise("more-pods")
 
 

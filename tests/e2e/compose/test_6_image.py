@@ -6,11 +6,11 @@ import re
 import pytest
 
 from minik8s.kubelet.network.namespaces import entered
-from minik8s.testrunner.pinned import OLDEST_SUITE, docker_path
 from tests.e2e.compose.journey import MARKS, Terminal, assert_only_images_are_left, curl
 from tests.e2e.compose_stack import IMAGE, PROJECT, Composed, run
 from tests.e2e.private_engine import private_engine
 from tests.e2e.running import ROOT, eventually
+from tests.runner.pinned import OLDEST_SUITE, docker_path
 
 pytestmark = MARKS
 

@@ -10,7 +10,7 @@ set -euo pipefail
 suite=$1
 shift
 python=$(dirname "$(readlink -f "$0")")/../../../.venv/bin/python
-PATH=$("$python" -c 'import sys; from minik8s.testrunner import pinned; print(pinned.docker_path(sys.argv[1]))' "$suite"):$PATH
+PATH=$("$python" -c 'import sys; from tests.runner import pinned; print(pinned.docker_path(sys.argv[1]))' "$suite"):$PATH
 containerd --version
 dockerd --version
 

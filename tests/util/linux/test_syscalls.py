@@ -26,7 +26,6 @@ UNPORTABLE = (
 )
 #: They hold the fallbacks. The shim has its own, since it imports nothing of ours.
 WRAPPERS = (
-    "minik8s/testrunner/save_before_kill.py",
     "minik8s/util/linux/syscalls.py",
     "kubelet/cri/shim/syscalls.py",
 )

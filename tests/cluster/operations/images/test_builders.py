@@ -12,9 +12,9 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.images import layout, requests
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.testrunner import pinned
 from minik8s.util.host import programs
 from tests.e2e.private_engine import private_engine
+from tests.runner import pinned
 from tests.waiting import eventually
 
 ON_ENGINES = (pytest.mark.root, pytest.mark.docker, pytest.mark.long, pytest.mark.binary("socat"))

@@ -19,11 +19,11 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.images import requests
 from minik8s.images.requests import Build, Remove, Result
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.testrunner import pinned
 from tests.e2e.private_engine import private_engine
 from tests.kubelet.cri.conftest import running
 from tests.kubelet.images.archives import REF, layout, packed
 from tests.kubelet.images.registry_server import build, tar_of
+from tests.runner import pinned
 
 pytestmark = pytest.mark.root
 

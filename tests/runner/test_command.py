@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cli import root
-from minik8s.testrunner import command
+from tests.runner import command
 from tests.waiting import eventually
 
 TESTS = """

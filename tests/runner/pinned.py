@@ -4,6 +4,7 @@ import fcntl
 import hashlib
 import os
 import shutil
+import subprocess
 import sys
 import tempfile
 import zipfile
@@ -14,7 +15,6 @@ import httpx
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import releases
 from minik8s.cluster.progress import Progress
-from minik8s.testrunner import debian
 from minik8s.util.host import programs
 
 #: The minor version of the kubectl that the tests run by default.
@@ -28,6 +28,7 @@ _DOCKER_VARIABLE = "MK8S_TEST_DOCKER"
 #: A stable release of Debian keeps its upstream versions: 13 has Docker 26.1 and Compose 2.26, and 12 has Docker 20.10.
 DEFAULT_SUITE = "trixie"
 OLDEST_SUITE = "bookworm"
+_MIRROR = "[signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian"
 #: runc stays the machine's, because the newer ones need a newer C library.
 _ENGINE_PACKAGES = ("containerd", "docker.io")
 _CLIENT_PACKAGES = ("docker-cli", "docker-buildx", "docker-compose")
@@ -61,8 +62,31 @@ def _unpacked(part: str, suite: str, packages: tuple[str, ...]) -> Path:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not folder.exists():
             print(f"fetching {', '.join(packages)} of Debian {suite} into {folder}", file=sys.stderr)
-            debian.unpack(suite, packages, folder)
+            _unpack(suite, packages, folder)
     return folder / "usr"
+
+
+def _unpack(suite: str, packages: tuple[str, ...], target: Path) -> None:
+    """Create ``target`` with the files of these packages, completely or not at all. Raises CalledProcessError."""
+    with tempfile.TemporaryDirectory(dir=target.parent) as name:
+        scratch = Path(name)
+        (scratch / "lists/partial").mkdir(parents=True)
+        (scratch / "sources.list").write_text(f"deb {_MIRROR} {suite} main\n")
+        settings = {
+            "Dir::Etc::SourceList": scratch / "sources.list",
+            "Dir::Etc::SourceParts": "-",
+            "Dir::State::Lists": scratch / "lists",
+            "Dir::State::Status": os.devnull,
+            "Dir::Cache": scratch,
+            "APT::Sandbox::User": "root",
+            "Acquire::Languages": "none",
+        }
+        apt = ["apt-get", "-qq", *(f"--option={key}={value}" for key, value in settings.items())]
+        programs.run_attached([*apt, "update"], stdin=subprocess.DEVNULL, check=True)
+        programs.run_attached([*apt, "download", *packages], stdin=subprocess.DEVNULL, cwd=scratch, check=True)
+        for package in scratch.glob("*.deb"):
+            programs.run_attached(["dpkg-deb", "--extract", package, scratch / "root"], check=True)
+        (scratch / "root").rename(target)
 
 
 def provide_kubectl(tools: Path) -> None:

@@ -12,8 +12,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.testrunner import pinned
 from minik8s.util.host.programs import run, run_attached
+from tests.runner import pinned
 
 #: Program -> its packages on Debian and Ubuntu. A name that the distribution does not have is left out.
 SUITE = {
@@ -30,7 +30,7 @@ SUITE = {
     "debian-archive-keyring": "debian-archive-keyring",
     "mmdebstrap": "mmdebstrap",
     "docker": "docker.io docker-cli docker-buildx",
-    "docker-compose": "",  # see _pinned
+    "docker-compose": "",  # see pinned.py
     "docker-registry": "docker-registry",
     "dockerd": "docker.io",
     "ensurepip": "python3-venv",
@@ -42,7 +42,7 @@ SUITE = {
     "git": "git",
     "ip": "iproute2",
     "iptables": "iptables",
-    "kubectl": "",  # see _pinned
+    "kubectl": "",  # see pinned.py
     "mariadbd": "mariadb-server",
     "mke2fs": "e2fsprogs",
     "newuidmap": "uidmap",
@@ -187,17 +187,10 @@ def _advice(missing: Sequence[str], needed: Mapping[str, str]) -> str:
 
 
 def _packages(programs: Sequence[str], needed: Mapping[str, str]) -> list[str]:
-    """Return the apt packages that provide these programs.
-
-    Of alternatives (``a | b``), take the first that ``apt-cache`` knows, and leave out packages that it does not
-    know. If it knows none at all, return Debian's names.
-    """
-    groups = [group.split("|") for program in programs for group in needed[program].replace(" | ", "|").split()]
-    policy = _output("apt-cache", "policy", *(name for group in groups for name in group)) if groups else ""
-    known = set(re.findall(r"^(\S+):\n.*\n\s+Candidate: (?!\(none\))", policy or "", re.MULTILINE))
-    if not known:
-        return sorted({group[-1] for group in groups})
-    return sorted({next((name for name in group if name in known), "") for group in groups} - {""})
+    """Return the packages that provide these programs, and that ``apt-cache`` knows, if it knows any."""
+    names = sorted({name for program in programs for name in needed[program].split()})
+    policy = _output("apt-cache", "policy", *names) if names else ""
+    return sorted(re.findall(r"^(\S+):\n.*\n\s+Candidate: (?!\(none\))", policy or "", re.MULTILINE)) or names
 
 
 def _install(missing: Sequence[str], needed: Mapping[str, str]) -> None:

@@ -15,11 +15,10 @@ from pathlib import Path
 
 from minik8s import checkout
 from minik8s.checkout import ROOT
-from minik8s.cli import flags
-from minik8s.cli.command import declare_local
-from minik8s.cli.flags import FlagError, Options
+from minik8s.cli.flags import FlagError
+from minik8s.cli.local.selftest import TestOptions
 from minik8s.cluster import ClusterError
-from minik8s.testrunner import coverage, pinned, prerequisites
+from tests.runner import coverage, pinned, prerequisites
 
 CHECKS = (
     ("format", ["ruff", "format", "--check", "--quiet"]),
@@ -71,38 +70,6 @@ class _Processes:
             process.terminate()
 
 
-class TestOptions(Options):
-    no_skips: bool = flags.boolean("fail instead of leaving out a test that cannot run here")
-    quick: bool = flags.boolean(
-        "run a minute of tests from every package, with one real cluster; needs no root, apt or Docker"
-    )
-    all: bool = flags.boolean(
-        "also check types and run the long tests, such as Compose's; as root, install what they need"
-    )
-    long: bool = flags.boolean("run only what --all adds, without the checks")
-    shard: str | None = flags.optional(
-        str, "run one part of what CI runs (tests/shards.txt); as root, install what it needs", placeholder="NAME"
-    )
-    changed: bool = flags.boolean("run the tests that uncommitted changes and this branch's commits can affect")
-    since: str | None = flags.optional(str, "like --changed, for all changes since COMMIT", placeholder="COMMIT")
-    guest: str | None = flags.choice(
-        ("full", "short"),
-        "instead, run the tests in an emulated Debian 13 with systemd and cgroup v2; needs root",
-        implied="full",
-    )
-    checks: bool = flags.boolean("only check format, lint, import layers and types")
-    coverage: bool = flags.boolean(
-        "measure branch coverage, also in the processes that tests start, and print it by package"
-    )
-
-
-@declare_local(
-    "test",
-    TestOptions,
-    "Check format, lint and import layers, then run the tests. Other arguments go to pytest.",
-    keeps_unknown_flags=True,
-    flag_error_code=2,
-)
 def main(options: TestOptions) -> int:
     pytest_arguments = options.words
     selectors = _selector_flags(options)
@@ -114,9 +81,6 @@ def main(options: TestOptions) -> int:
         raise FlagError(f"{exclusive[0]} cannot go with {exclusive[1]}")
     if options.coverage and (options.checks or options.guest):
         raise FlagError(f"--coverage cannot go with {modes[0]}")
-    if not (ROOT / "tests").is_dir():
-        print("error: the tests are not installed; run ./mk8s test in a clone of the project", file=sys.stderr)
-        return 1
     if options.guest and os.geteuid() != 0:
         print("error: building the guest needs root: sudo ./mk8s test --guest", file=sys.stderr)
         return 1

@@ -13,8 +13,8 @@ from typing import Any
 
 from minik8s import TOP_LEVEL
 from minik8s.checkout import ROOT
-from minik8s.testrunner import save_before_kill
 from minik8s.util.host import programs, trees
+from tests.runner import save_before_kill
 
 _DIRECTORY = ROOT / "build/coverage"
 _CONFIG = _DIRECTORY / "config"

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.testrunner import prerequisites
+from tests.runner import prerequisites
 
 #: These come with the package of a listed program, or with util-linux and tar, which every Debian has.
 INCLUDED = {
