@@ -6,7 +6,7 @@
 
 ``docs/user/testing.md`` is the user guide. Read the code in this order:
 
-- :mod:`testing.plugin`: the fixtures, marker and option. Every pytest run loads it, so its imports are lazy.
+- :mod:`testing.plugin`: the fixtures, marker and option. Every pytest run loads it, so it imports little.
 - :mod:`testing.environment`: keeps the run away from the developer's own clusters
 - :mod:`testing.cluster`: the class behind the ``cluster`` fixture
 - :mod:`testing.objects`: applies, reads and waits for objects
