@@ -12,10 +12,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.terminal import escaped
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.progress import Progress
-from minik8s.diagnosis import diagnose
-from minik8s.diagnosis import pods as pod_rules
-from minik8s.diagnosis import workloads as workload_rules
+from minik8s.diagnosis import diagnose, given
 from minik8s.diagnosis.facts import podspec
+from minik8s.diagnosis.facts import workloads as workload_facts
 from minik8s.diagnosis.reader import events_about
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.util.wait import AsyncAttempts
@@ -189,9 +188,9 @@ class _Waiter:
             return [live]
         if workload.kind == "Deployment":
             replica_sets = await self._owned("apps/v1", "replicasets", live)
-            revision = workload_rules.revision(live)
-            current = [replica_set for replica_set in replica_sets if workload_rules.revision(replica_set) == revision]
-            return await self._owned("v1", "pods", current[0]) if current and workload_rules.is_observed(live) else []
+            revision = workload_facts.revision(live)
+            current = [replica_set for replica_set in replica_sets if workload_facts.revision(replica_set) == revision]
+            return await self._owned("v1", "pods", current[0]) if current and workload_facts.is_observed(live) else []
         return await self._owned("v1", "pods", live)
 
     async def _owned(self, api_version: str, plural: str, owner: Object) -> list[Object]:
@@ -241,7 +240,7 @@ def is_available(deployment: Object) -> bool:
     wanted = deployment["spec"].get("replicas", 1)
     updated = status.get("updatedReplicas", 0)
     rolled_out = updated >= max(wanted, status.get("replicas", 0))
-    return workload_rules.is_observed(deployment) and rolled_out and status.get("availableReplicas", 0) >= wanted
+    return workload_facts.is_observed(deployment) and rolled_out and status.get("availableReplicas", 0) >= wanted
 
 
 def has_started(pod: Object) -> bool:
@@ -270,7 +269,7 @@ def _pods_have_started(live: Object, pods: list[Object]) -> bool:
     status = live.get("status") or {}
     if spec.get("suspend") or 0 in (spec.get("replicas"), spec.get("parallelism"), spec.get("completions")):
         return True
-    if workload_rules.is_observed(live) and status.get("desiredNumberScheduled") == 0:
+    if workload_facts.is_observed(live) and status.get("desiredNumberScheduled") == 0:
         return True
     return bool(status.get("succeeded")) or any(has_started(pod) for pod in pods)
 
@@ -298,12 +297,12 @@ def find_problems(live: Object, pods: list[Object], warnings: list[Object]) -> l
     findings = []
     for listed in pods:
         pod = {"kind": "Pod", "spec": {}, **listed}  # the items of a list have no kind
-        for finding in pod_rules.findings(pod, events_about(pod, warnings), current_world().time()):
+        for finding in given.pod_findings(pod, events_about(pod, warnings), current_world().time()):
             # A controller replaces a failed pod, so that is a crash loop. A bare pod stays failed.
             replaced = finding.reason == "Failed" and pod["metadata"].get("ownerReferences")
             findings.append(replace(finding, reason="CrashLoopBackOff") if replaced else finding)
     if live["kind"] != "Pod":
-        findings += workload_rules.findings(live, events_about(live, warnings), len(pods))
+        findings += given.workload_findings(live, events_about(live, warnings), len(pods))
     return [
         Problem(f"{finding.path[0].kind.lower()} {finding.path[0].name}", finding.reason, finding.message)
         for finding in findings

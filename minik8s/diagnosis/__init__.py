@@ -11,8 +11,8 @@ There are three questions: ``diagnose`` about one object, ``survey`` about a nam
    symptom or a note. Its wording stands above it, and is filled in by :mod:`.wording`.
 3. :mod:`.ranking` puts each symptom under its deepest cause, marks guesses as such, and makes notes of the rest.
 
-:mod:`.model` holds the results, with their text and JSON forms.
-:mod:`.topology` gives the dashboard's map its edges.
+:mod:`.model` holds the results, with their text and JSON forms. :mod:`.given` applies some of the rules to objects
+that the caller already has. :mod:`.topology` gives the dashboard's map its edges.
 """
 
 from minik8s.diagnosis.facts.requests import Url

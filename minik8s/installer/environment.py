@@ -46,7 +46,7 @@ def main(root: str, venv: str, extra: str) -> int:
 
 
 def _update(root: Path, venv: Path, extra: str) -> None:
-    groups = lock.ranges(root) | {"base": []}
+    groups: dict[str, list[str]] = lock.ranges(root) | {"base": []}
     if extra not in groups:
         raise LookupError(f"minik8s has no extra {extra!r}: see optional-dependencies in pyproject.toml")
     pins = lock.pins(root, ["pip", "base", extra])
@@ -99,9 +99,9 @@ def _install(root: Path, venv: Path, packages: Path, pins: list[str], *, is_dev:
 def find_uv(root: Path, venv: Path, index: Index) -> str:
     """Return the path of a recent uv: the one on the PATH, or the environment's, which the first call downloads."""
     own = venv / "share/minik8s/uv"
-    for path in filter(None, (shutil.which("uv"), own)):
+    for path in filter(None, (shutil.which("uv"), str(own))):
         if _version(path) >= [0, 13]:
-            return str(path)
+            return path
     try:
         wheel = zipfile.ZipFile(index.download(_pin(root, "uv", "uv")))
     except LookupError as error:
@@ -124,6 +124,6 @@ def _version(program: str | Path) -> list[int]:
 
 def _compile(venv: Path, folders: list[Path]) -> None:
     """Compile in the background, because many images forbid Python to write bytecode later."""
-    command = [venv / "bin/python", "-I", "-m", "compileall", "-x", "/site-packages/pip/", *folders]
+    command = [f"{venv}/bin/python", "-I", "-m", "compileall", "-x", "/site-packages/pip/", *map(str, folders)]
     process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     os.setpriority(os.PRIO_PROCESS, process.pid, min(os.getpriority(os.PRIO_PROCESS, 0) + 10, 19))

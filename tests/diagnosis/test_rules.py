@@ -10,41 +10,13 @@ from minik8s.diagnosis.facts.graph import class_of
 from minik8s.diagnosis.facts.network import Backends
 from minik8s.diagnosis.facts.pods import Pod
 from minik8s.diagnosis.facts.store import Facts
-from minik8s.diagnosis.ranking import Graph, Ranking
-from minik8s.diagnosis.rules.table import observe
+from minik8s.diagnosis.given import judge, pod_findings, workload_findings
 from minik8s.scheduler.diagnosis import FitError
 from minik8s.scheduler.framework.interface import Rejection
 
 NOW = 1_800_000_000.0
 FULL = Rejection("NodeResourcesFit", "Insufficient cpu", resolvable=True)
 TAINTED = Rejection("TaintToleration", "node(s) had untolerated taint(s)", resolvable=False)
-
-
-def given(now=0, obj=None, events=(), **kinds):
-    """Return facts that consist of an object's ``events``, and of all objects of some ``kinds``."""
-    facts = Facts(None, now)
-    for kind, objects in kinds.items():
-        facts._known["items", kind, "", ""] = objects
-        facts._known["items", kind, meta.namespace(obj) if obj else "", ""] = objects
-    if obj:
-        ref = Ref.from_object(obj)
-        facts._known["events", ref] = list(events)
-        facts._known["warnings", ref] = [event for event in events if event.get("type") == "Warning"]
-    return facts
-
-
-def judge(vertex, *rules):
-    """Return the findings of these rules at one vertex whose facts are all given."""
-    return [each.finding for each in observe(vertex, rules)]
-
-
-def container_findings(pod):
-    """Return the ranked findings of a pod's only container."""
-    [vertex] = Pod(given(NOW, pod), pod).containers
-    graph = Graph([vertex])
-    graph.edges[vertex] = []
-    graph.observed[vertex] = observe(vertex)
-    return [each for each in Ranking(graph, None).findings() if not each.caused_by]
 
 
 def obj(kind="Pod", name="web", spec=(), **status):
@@ -66,7 +38,7 @@ def unschedulable(failure, names, *, annotations=None, node_objects=(), conditio
     event = {"metadata": {"annotations": annotations or failure.annotations(names)}, "message": str(failure)}
     scheduled = {"type": "PodScheduled", "status": "False", "message": condition or str(failure)}
     pod = obj(spec={"containers": []}, phase="Pending", conditions=[scheduled])
-    return text(*judge(Pod(given(0, pod, [event], Node=list(node_objects)), pod), "unschedulable"))
+    return text(*judge(Pod(Facts.given(0, pod, [event], Node=list(node_objects)), pod), "unschedulable"))
 
 
 def test_thousands_of_nodes_are_summarized_and_the_odd_ones_named():
@@ -112,13 +84,13 @@ def test_a_ready_container_is_crashing_until_it_outlives_its_previous_run(runnin
     status = {"name": "c", "ready": True, "restartCount": 3, "lastState": {"terminated": ended}}
     status["state"] = {"running": {"startedAt": meta.format_time(started)}}
     pod = obj(phase="Running", containerStatuses=[status], conditions=[{"type": "Ready", "status": "True"}])
-    assert [finding.reason for finding in container_findings(pod)] == reasons
+    assert [finding.reason for finding in pod_findings(pod, [], NOW)] == reasons
 
 
 def test_why_explains_a_command_that_exits_under_restart_policy_always():
     state = {"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": {"exitCode": 0}}}
     pod = obj(phase="Running", containerStatuses=[{"name": "c", **state}])
-    assert "use a Job for work that ends" in text(*container_findings(pod))
+    assert "use a Job for work that ends" in text(*pod_findings(pod, [], NOW))
 
 
 @pytest.mark.parametrize(
@@ -132,7 +104,7 @@ def test_why_explains_a_command_that_exits_under_restart_policy_always():
 )
 def test_why_names_pods_that_nearly_match_a_selector(labels, hint):
     service = obj("Service", spec={"selector": {"app": "web", "tier": "front"}})
-    facts = given(0, service, Pod=[{"metadata": {"name": "p", "labels": labels}, "spec": {}}])
+    facts = Facts.given(0, service, Pod=[{"metadata": {"name": "p", "labels": labels}, "spec": {}}])
     backends = Backends.at(facts, service)
     backends.pods = []
     backends.slices = []
@@ -142,14 +114,14 @@ def test_why_names_pods_that_nearly_match_a_selector(labels, hint):
 def test_a_partitioned_statefulset_update_is_no_fault():
     spec = {"replicas": 3, "updateStrategy": {"rollingUpdate": {"partition": 2}}}
     staged = obj("StatefulSet", spec=spec, replicas=3, availableReplicas=3, updatedReplicas=1)
-    vertex = class_of("apps/v1", "StatefulSet")(given(0, staged), staged)
-    assert vertex.is_settled
+    assert workload_findings(staged, [], 3) == []
+    vertex = class_of("apps/v1", "StatefulSet")(Facts.given(0, staged), staged)
     assert "keeps 2 pods at an older revision" in text(*judge(vertex, "update_held_back"))
 
 
 def test_why_reports_a_silent_node_and_its_pressure_conditions():
     reported = [{"type": "Ready", "status": "Unknown"}, {"type": "DiskPressure", "status": "True"}]
-    found = judge(Node(given(), obj("Node", conditions=reported)), "node_not_ready", "node_pressure")
+    found = judge(Node(Facts.given(), obj("Node", conditions=reported)), "node_not_ready", "node_pressure")
     assert [finding.reason for finding in found] == ["NodeStatusUnknown", "DiskPressure"]
 
 
@@ -178,7 +150,7 @@ def test_why_handles_conditions_of_any_kind_and_shape(status, reasons):
         "metadata": {"name": "s", "generation": 2},
         "status": status,
     }
-    found = judge(Other(given(NOW, custom, []), custom), "bad_condition", "status_lags", "last_event_warns")
+    found = judge(Other(Facts.given(NOW, custom, []), custom), "bad_condition", "status_lags", "last_event_warns")
     assert [finding.reason for finding in found] == reasons
 
 

@@ -57,12 +57,18 @@ def test_a_project_has_the_fixtures_and_options(promised, tmp_path):
     assert {*promised["fixtures"], *promised["pytest options"]} - first_words == set()
 
 
-def test_programs_exist_and_have_their_flags(promised):
+def test_programs_exist_and_have_their_flags(promised, tmp_path):
     assert [module for module in promised["programs"] if not programs.is_program(module)] == []
 
+    def printed(module, line):
+        command = [sys.executable, "-Pm", module, *line]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120)
+        return done.stdout + done.stderr
+
     def lost_flags(module):
-        help_text = subprocess.check_output([sys.executable, "-Pm", module, "--help"], text=True)
-        return [f"{module} {flag}" for flag in {*promised["programs"][module].split()} - {*commands.flags(help_text)}]
+        unlisted = {*promised["programs"][module].split()} - {*commands.flags(printed(module, ["--help"]))}
+        lines = [[f"{flag}=0"] for flag in unlisted]  # another spelling of a flag need not be in the help
+        return [line for line in lines if not commands.parses(line, printed(module, commands.with_unknown_flag(line)))]
 
     with ThreadPoolExecutor() as pool:
         lost = pool.map(lost_flags, filter(promised["programs"].get, promised["programs"]))

@@ -105,6 +105,21 @@ class Facts:
 
         raise Unread(gather)
 
+    @classmethod
+    def given(
+        cls, now: float = 0, obj: Object | None = None, events: Sequence[Object] = (), **kinds: list[Object] | None
+    ) -> "Facts":
+        """Return facts that consist of an object's ``events``, and of all objects of some ``kinds``."""
+        facts = cls(None, now)
+        for kind, objects in kinds.items():
+            facts._known["items", kind, "", ""] = objects
+            facts._known["items", kind, meta.namespace(obj) if obj else "", ""] = objects
+        if obj:
+            ref = Ref.from_object(obj)
+            facts._known["events", ref] = list(events)
+            facts._known["warnings", ref] = [event for event in events if event.get("type") == "Warning"]
+        return facts
+
     def skip(self, what: str) -> None:
         """Record something that the answer does not cover."""
         self.unchecked[what] = None
