@@ -11,13 +11,14 @@ from typing import Any
 
 from minik8s.apimachinery import names, quantity, v1
 from minik8s.componentbase import upstream
-from minik8s.componentbase.flags import duration, flag, parse, parts, period, several
+from minik8s.componentbase.flags import flag, parse, parts, period, several
 from minik8s.componentbase.options import Connecting, Logging, TlsOptions, outgoing_address
 from minik8s.componentbase.upstream import fields
 from minik8s.kubelet.cm.cpus import cpuset
 from minik8s.kubelet.sysctls import Allowlist
 from minik8s.kubelet.thresholds import SIGNALS, Threshold
 from minik8s.kubelet.volumes.hostpath import NodeMount
+from minik8s.util.formats.duration import parse_seconds
 
 _EVICTION_HARD = "memory.available<100Mi,nodefs.available<3%,nodefs.inodesFree<1%,pid.available<3%"
 #: In a KubeletConfiguration, these start at its file.
@@ -109,7 +110,7 @@ def _headers(text: str) -> list[tuple[str, str]]:
 
 
 def _grace_periods(text: str) -> dict[str, float]:
-    return {signal: duration(amount) for signal, amount in _signal_pairs(text)}
+    return {signal: parse_seconds(amount) for signal, amount in _signal_pairs(text)}
 
 
 def _amounts(text: str) -> dict[str, str]:

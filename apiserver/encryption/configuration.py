@@ -10,8 +10,8 @@ from urllib.parse import urlsplit
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.encryption.kms import KMSPlugin
 from minik8s.apiserver.encryption.providers import ENCRYPTED, IDENTITY, PROVIDERS, Key
-from minik8s.componentbase.flags import duration
 from minik8s.util.formats import reader
+from minik8s.util.formats.duration import parse_seconds
 
 
 class ResourceKeys(NamedTuple):
@@ -129,7 +129,7 @@ def _kms_plugin(settings: Any, path: str) -> KMSPlugin:
         raise ValueError(f"{path}.endpoint: endpoint is a mandatory field for a kms")
     if (scheme := urlsplit(endpoint).scheme) != "unix":
         raise ValueError(f'{path}.endpoint: unsupported scheme "{scheme}" for KMS provider, only unix is supported')
-    if (seconds := duration(timeout)) <= 0:
+    if (seconds := parse_seconds(timeout)) <= 0:
         raise ValueError(f"{path}.timeout: timeout should be a positive value")
     return KMSPlugin(name, endpoint, seconds)
 

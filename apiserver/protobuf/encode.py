@@ -17,8 +17,8 @@ from minik8s.apiserver.encoding.gojson import escape_like_go
 from minik8s.apiserver.protobuf.decode import EPOCH, MACHINERY, MAGIC, WRAPPERS, fields_of, message_name
 from minik8s.apiserver.protobuf.memo import Memo
 from minik8s.apiserver.protobuf.wire import DOUBLE, EXTENSIONS, FIXED64, LENGTH_DELIMITED, SCHEMA, VARINT
-from minik8s.componentbase.flags import duration
 from minik8s.net.protowire import encode_varint
+from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.preemption import checkpoint, checkpointed
 
 #: Encodes a value, without its field's tag and length.
@@ -260,7 +260,7 @@ _SPECIAL_WRITERS: dict[str, Write] = {
     "bytes": base64.b64decode,
     MACHINERY + "apis.meta.v1.Time": _time,
     MACHINERY + "apis.meta.v1.MicroTime": _time,
-    MACHINERY + "apis.meta.v1.Duration": lambda text: _FIRST_VARINT + encode_varint(round(duration(text) * 1e9)),
+    MACHINERY + "apis.meta.v1.Duration": lambda text: _FIRST_VARINT + encode_varint(round(parse_seconds(text) * 1e9)),
     MACHINERY + "apis.meta.v1.FieldsV1": _field_set,
     MACHINERY + "runtime.RawExtension": _raw_json,
     MACHINERY + "util.intstr.IntOrString": _int_or_string,

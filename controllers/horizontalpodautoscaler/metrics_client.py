@@ -11,10 +11,10 @@ from urllib.parse import quote
 
 from minik8s.apimachinery import meta, quantity, selectors
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.flags import duration
 from minik8s.controllers.horizontalpodautoscaler.calculator import MetricsUnavailable, PodMetric
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.util.errors import error_text
+from minik8s.util.formats.duration import parse_seconds
 
 _T = TypeVar("_T")
 _CUSTOM = "/apis/custom.metrics.k8s.io"
@@ -138,4 +138,6 @@ def _pod_usage(item: Object, resource: str, container: str) -> tuple[str, PodMet
     used = [c["usage"].get(resource) for c in item["containers"] if container in ("", c["name"])]
     if not used or None in used:
         return name, None
-    return name, PodMetric(sum(map(quantity.milli, used)), meta.parse_time(item["timestamp"]), duration(item["window"]))
+    return name, PodMetric(
+        sum(map(quantity.milli, used)), meta.parse_time(item["timestamp"]), parse_seconds(item["window"])
+    )

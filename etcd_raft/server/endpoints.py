@@ -19,7 +19,6 @@ from minik8s.etcd_raft.server.callcounts import CallCount, shown_code
 from minik8s.etcd_raft.server.concurrency import Election, Lock
 from minik8s.etcd_raft.server.config import GRPC_OVERHEAD_BYTES, ServerConfig, address
 from minik8s.etcd_raft.server.member import Member
-from minik8s.etcd_raft.server.timeline import timed
 from minik8s.etcd_raft.server.watch import Duplex, WatchService
 from minik8s.etcd_raft.tlsinfo import server_context
 from minik8s.net.grpc.calls import Streaming, Unary
@@ -286,6 +285,8 @@ class Api:
         return methods
 
     def _timed(self, run: Callable[..., Any], data: bytes, caller: Caller) -> Awaitable[bytes]:
+        from minik8s.etcd_raft.server.timeline import timed  # only traced requests need it
+
         return timed(self.member.node, run(data, caller))
 
     def _unary(self, name: str, request_type: Any, run: Callable[[Any], Any]) -> Callable[[bytes, Caller], Any]:

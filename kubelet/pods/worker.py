@@ -19,6 +19,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from enum import Enum
 from functools import partial
+from typing import TYPE_CHECKING
 
 from minik8s.api.pod import TERMINAL_PHASES, is_terminal
 from minik8s.apimachinery import meta, v1
@@ -33,7 +34,6 @@ from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager, SandboxFailure
 from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.pleg.cache import PLEG
-from minik8s.kubelet.pods.milestones import Milestones
 from minik8s.kubelet.pods.prerequisites import Prerequisites
 from minik8s.kubelet.pods.reporter import StatusReporter
 from minik8s.kubelet.probes.manager import ProbeManager
@@ -43,6 +43,9 @@ from minik8s.kubelet.volumes.manager import VolumeFailure
 from minik8s.util.backoff import Backoff
 from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
+
+if TYPE_CHECKING:
+    from minik8s.kubelet.pods.milestones import Milestones
 
 log = logging.getLogger(__name__)
 
@@ -232,6 +235,8 @@ class PodWorker:
         self._on_gone(self)
 
     def _trace_milestones(self, span: "tracehooks.OpenSpan") -> None:
+        from minik8s.kubelet.pods.milestones import Milestones  # loaded only while tracing
+
         self._milestones = self._milestones or Milestones(self.pod)
         self._milestones.follow(span)
 

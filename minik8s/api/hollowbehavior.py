@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from minik8s.api import hollow
 from minik8s.apimachinery import quantity
-from minik8s.componentbase.flags import duration
+from minik8s.util.formats.duration import parse_seconds
 
 #: A runtime call cannot be interrupted, so it may take no longer than upstream's ``--runtime-request-timeout``.
 _MAX_START_SECONDS = 120.0
@@ -54,7 +54,7 @@ def parse_usage(text: str) -> Usage:
 
 def parse_start_time(text: str) -> float:
     """Parse a duration of at most two minutes into seconds. Raises ValueError."""
-    return _parse_bounded(text, _MAX_START_SECONDS, "a duration from 0s to 2m, such as 500ms", duration)
+    return _parse_bounded(text, _MAX_START_SECONDS, "a duration from 0s to 2m, such as 500ms", parse_seconds)
 
 
 def parse_crash_rate(text: str) -> float:
@@ -63,7 +63,7 @@ def parse_crash_rate(text: str) -> float:
 
 
 def _seconds(text: str) -> float:
-    return _parse_bounded(text, _MAX_SECONDS, "a duration such as 30s or 1h", duration)
+    return _parse_bounded(text, _MAX_SECONDS, "a duration such as 30s or 1h", parse_seconds)
 
 
 def _exit_code(text: str) -> int:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
 from minik8s.apimachinery.errors import quote
-from minik8s.componentbase.flags import duration
+from minik8s.util.formats.duration import parse_seconds
 
 _DESCRIPTORS = {
     "@yearly": "0 0 1 1 *",
@@ -166,7 +166,7 @@ def _interval(descriptor: str) -> int:
     """Parse the duration of an ``@every`` descriptor into whole seconds, at least one."""
     text = descriptor.removeprefix("@every ")
     try:
-        seconds = duration(re.sub(r"^\+(?!-)|^-(?=0$)", "", text).replace("\N{GREEK SMALL LETTER MU}", "u"))
+        seconds = parse_seconds(re.sub(r"^\+(?!-)|^-(?=0$)", "", text).replace("\N{GREEK SMALL LETTER MU}", "u"))
     except ValueError:
         seconds = _MAX_DURATION
     if abs(seconds) >= _MAX_DURATION or re.search(r"(?![0-9])\d", text):

@@ -40,11 +40,6 @@ _MAX_PORT = 65_535
 # -- value parsers --
 
 
-def duration(text: str) -> float:
-    """Parse a Go duration (``1m30s``, ``500ms``, ``0``) into seconds. Raises ValueError."""
-    return parse_seconds(text)
-
-
 def parts(text: str) -> tuple[str, ...]:
     """Split a comma-separated list, dropping empty items."""
     return tuple(part.strip() for part in text.split(",") if part.strip())
@@ -94,7 +89,7 @@ def flag(
 
 def period(default: str, help: str, *, name: str = "", sign: _Sign = "non-negative") -> Any:
     """Declare a duration flag. The default is a Go duration string; the field holds seconds."""
-    return flag(default, help, read=duration, name=name, sign=sign)
+    return flag(default, help, read=parse_seconds, name=name, sign=sign)
 
 
 def several(default: str, help: str, *, name: str = "", required: bool = False) -> Any:

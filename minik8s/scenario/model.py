@@ -8,7 +8,7 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from minik8s.api import hollow
 from minik8s.api.hollowbehavior import Behavior
 from minik8s.apimachinery import names, quantity
-from minik8s.componentbase.flags import duration
+from minik8s.util.formats.duration import parse_seconds
 
 _YEAR = 366 * 86_400.0
 
@@ -19,7 +19,7 @@ def _as_text(value: Any) -> Any:
 
 
 def _seconds(value: Any) -> float:
-    return duration(str(value))
+    return parse_seconds(str(value))
 
 
 def _checked_by(check: Callable[[str], list[str]]) -> AfterValidator:

@@ -7,10 +7,10 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import BeforeValidator, Field, FilePath, PrivateAttr, model_validator
 
-from minik8s.componentbase.flags import duration
 from minik8s.scheduler.configuration.arguments import ARGUMENTS, Model, Percentage
+from minik8s.util.formats.duration import parse_seconds
 
-Seconds = Annotated[float, BeforeValidator(lambda text: duration(str(text))), Field(gt=0)]
+Seconds = Annotated[float, BeforeValidator(lambda text: parse_seconds(str(text))), Field(gt=0)]
 
 
 # --- plugins

@@ -3,20 +3,21 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.componentbase.flags import duration, flag, parse, period, several
+from minik8s.componentbase.flags import flag, parse, period, several
+from minik8s.util.formats.duration import parse_seconds
 
 
 @pytest.mark.parametrize(
     ("text", "seconds"), [("0", 0), ("1m30s", 90), ("500ms", 0.5), ("1.5h", 5400), ("-10s", -10), ("100us", 1e-4)]
 )
 def test_durations_are_parsed_as_in_go(text: str, seconds: float) -> None:
-    assert duration(text) == pytest.approx(seconds)
+    assert parse_seconds(text) == pytest.approx(seconds)
 
 
 @pytest.mark.parametrize("text", ["", "10", "5 s", "s", "1m30", "abc", "-"])
 def test_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="invalid duration"):
-        duration(text)
+        parse_seconds(text)
 
 
 def _even(text: str) -> int:

@@ -11,7 +11,7 @@ from minik8s.addons.ingress.gatewayapi.matching import Match, Request, Unsupport
 from minik8s.addons.ingress.heads import KINDS, Kind
 from minik8s.addons.ingress.routes import Target
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.flags import duration
+from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.world import current_world
 
 _TOKEN = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
@@ -125,7 +125,7 @@ def read_timeout(timeouts: Object) -> float | None:
     """Return the shorter of the ``request`` and ``backendRequest`` timeouts in seconds: 0 for unlimited, None if
     neither is set.
     """
-    limits = [duration(timeouts[name]) for name in ("request", "backendRequest") if timeouts.get(name)]
+    limits = [parse_seconds(timeouts[name]) for name in ("request", "backendRequest") if timeouts.get(name)]
     return min((limit for limit in limits if limit), default=0.0) if limits else None
 
 

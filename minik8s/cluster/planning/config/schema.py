@@ -22,7 +22,7 @@ from pydantic import (
 from minik8s.api import hollow, hollowbehavior
 from minik8s.apimachinery import names, quantity
 from minik8s.cluster.planning import servicecidr
-from minik8s.componentbase.flags import duration
+from minik8s.util.formats.duration import parse_seconds
 
 Component = Literal["etcd", "apiserver", "scheduler", "controllers", "kubelet", "proxy"]
 _FLAG = re.compile(r"[a-z][a-z0-9-]*")
@@ -95,7 +95,7 @@ Key = Annotated[str, _checked(names.qualified_name)]
 Value = Annotated[str, _checked(names.label_value)]
 _Integer = Annotated[int, BeforeValidator(_not_boolean)]
 Port = Annotated[_Integer, Field(ge=1, le=65535)]
-Validity = Annotated[float, BeforeValidator(lambda text: duration(str(text))), Field(ge=10)]
+Validity = Annotated[float, BeforeValidator(lambda text: parse_seconds(str(text))), Field(ge=10)]
 Flags = dict[Annotated[str, AfterValidator(_flag_name)], Annotated[str, BeforeValidator(_flag_value)]]
 
 
