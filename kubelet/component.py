@@ -14,13 +14,14 @@ from pathlib import Path
 from minik8s.apimachinery import v1
 from minik8s.componentbase import liveness
 from minik8s.componentbase.process import first_failure
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubeclient import Client, EventRecorder, Informer, ResourceClient, failureevents
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubelet import admission, containerized, managers
 from minik8s.kubelet.cm.devices import DevicePlugins
 from minik8s.kubelet.cm.dra.manager import DRAManager
 from minik8s.kubelet.container.spec import field_path
-from minik8s.kubelet.criapi import ImageService, ReportsFeatures, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import ImageService, ReportsFeatures, RuntimeService
 from minik8s.kubelet.events import node_reference
 from minik8s.kubelet.eviction import oom
 from minik8s.kubelet.freezer.server import FreezeServer

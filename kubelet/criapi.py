@@ -14,8 +14,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
-from minik8s.images.errors import ImageNotFound as ImageNotFound
-from minik8s.images.errors import RuntimeServiceError as RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
 
 if TYPE_CHECKING:
     import asyncio

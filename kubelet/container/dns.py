@@ -7,8 +7,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from minik8s.apimachinery import v1
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.container import spec
-from minik8s.kubelet.criapi import DNSConfig, RuntimeServiceError
+from minik8s.kubelet.criapi import DNSConfig
 from minik8s.net import resolvconf
 
 _MAX_LABEL = 63

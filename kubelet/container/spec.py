@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from minik8s.api import restarts as rules
-from minik8s.api.podresources import is_sidecar as is_sidecar
+from minik8s.api.podresources import is_sidecar as is_sidecar  # the course's answers call it here
 from minik8s.apimachinery import v1
 
 CONFIG_SOURCE = "kubernetes.io/config.source"

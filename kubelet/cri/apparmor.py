@@ -3,7 +3,8 @@
 import contextlib
 from pathlib import Path
 
-from minik8s.kubelet.criapi import RuntimeServiceError, SecurityContext
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import SecurityContext
 
 _LOCALHOST = "localhost/"
 _ENABLED = Path("/sys/module/apparmor/parameters/enabled")

@@ -11,9 +11,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import nodeview
 from minik8s.kubelet.containerized import on_host
-from minik8s.kubelet.criapi import ContainerConfig, Device, Mount, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerConfig, Device, Mount
 from minik8s.util.formats import reader
 
 log = logging.getLogger(__name__)

@@ -12,7 +12,8 @@ from typing import Any
 
 import orjson
 
-from minik8s.kubelet.criapi import ContainerConfig, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerConfig
 from minik8s.util.host import statefile
 
 #: Its name in ``SecurityContext.seccomp_profile``.

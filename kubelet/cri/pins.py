@@ -13,9 +13,10 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import containerized
 from minik8s.kubelet.cri import shim
-from minik8s.kubelet.criapi import Mount, RuntimeServiceError
+from minik8s.kubelet.criapi import Mount
 
 _BOOT = "import sys; sys.path.append(sys.argv[1]); from shim import pin; pin.run(carry={carry})"
 

@@ -3,8 +3,8 @@
 from pathlib import Path
 from typing import Any
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi, nodeview
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.util.formats import gostructs
 
 _PROFILE_SIZE = 1 << 20  # Docker's default profile has 15 kB

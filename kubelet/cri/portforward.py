@@ -2,7 +2,7 @@
 
 import asyncio
 
-from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.network.namespaces import tcp_socket
 
 

@@ -6,9 +6,10 @@ from pathlib import Path
 from typing import Protocol, runtime_checkable
 
 from minik8s.apimachinery import v1
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import limits
-from minik8s.kubelet.criapi import NotFound, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import NotFound, RuntimeService
 from minik8s.util.host import du
 
 log = logging.getLogger(__name__)

@@ -14,10 +14,11 @@ from typing import NamedTuple
 from minik8s.api.pod import is_terminal
 from minik8s.api.tolerations import matching
 from minik8s.apimachinery import v1
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class
-from minik8s.kubelet.criapi import ContainerState, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, RuntimeService
 from minik8s.kubelet.events import RecordNodeEvent
 from minik8s.kubelet.eviction import layers, limits, preemption, ranking
 from minik8s.kubelet.images import gc

@@ -13,10 +13,11 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from minik8s.apimachinery import quantity, v1
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import migrations
 from minik8s.kubelet.container import labels, resources
 from minik8s.kubelet.cri.native import usage
-from minik8s.kubelet.criapi import ContainerStatus, ProcessLookup, RuntimeFeatures, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerStatus, ProcessLookup, RuntimeFeatures, RuntimeService
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pleg import endings
 from minik8s.kubelet.pleg.cache import PLEG

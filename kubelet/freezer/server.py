@@ -19,10 +19,11 @@ from typing import NamedTuple, Protocol, runtime_checkable
 import orjson
 
 from minik8s.apimachinery import meta, v1
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import unixsocket
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.containerized import on_host
-from minik8s.kubelet.criapi import ContainerState, ContainerStatus, ProcessLookup, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus, ProcessLookup, RuntimeService
 from minik8s.kubelet.freezer import processes
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.podworkers import PodWorkers

@@ -8,7 +8,8 @@ import logging
 from collections.abc import Callable, Collection, Iterable
 from typing import Protocol, runtime_checkable
 
-from minik8s.kubelet.criapi import Image, ImageService, NotFound, RuntimeService, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import Image, ImageService, NotFound, RuntimeService
 from minik8s.kubelet.events import RecordNodeEvent
 from minik8s.kubelet.thresholds import Observations
 from minik8s.util.world import current_world

@@ -21,9 +21,10 @@ from typing import IO, Any
 
 import orjson
 
+from minik8s.images.errors import ImageNotFound
 from minik8s.images.platforms import ARCHITECTURES
 from minik8s.images.references import parse
-from minik8s.kubelet.criapi import ImageNotFound, Mount
+from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.images import folder, host
 
 PREFIX = "mk8s.local/"

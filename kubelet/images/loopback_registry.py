@@ -10,8 +10,9 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol, runtime_checkable
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.references import try_parse
-from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
+from minik8s.kubelet.criapi import Image, ImageService
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.util.linux import netns
 

@@ -10,8 +10,9 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any, Protocol
 
 from minik8s.images import layout
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.images.references import try_parse
-from minik8s.kubelet.criapi import ImageNotFound, NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import NotFound
 from minik8s.kubelet.images import hostimage
 
 log = logging.getLogger(__name__)

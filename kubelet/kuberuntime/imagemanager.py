@@ -17,11 +17,12 @@ from minik8s.api.pullcauses import CAUSE_ANNOTATION, PRESENT_ANNOTATION, PullCau
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
 from minik8s.images import references
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.references import Reference
 from minik8s.kubelet import nodeview
 from minik8s.kubelet.container import failures
 from minik8s.kubelet.container.failures import ContainerFailure
-from minik8s.kubelet.criapi import Image, ImageService, RuntimeServiceError
+from minik8s.kubelet.criapi import Image, ImageService
 from minik8s.kubelet.images import keyring, progress, pullrecords
 from minik8s.kubelet.images.pullrecords import PullRecords
 from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff

@@ -9,19 +9,13 @@ from functools import partial
 from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import v1
 from minik8s.componentbase.tracing import tracehooks
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import migrations, unwanted
 from minik8s.kubelet.container import dns, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure, Failure
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri import podfiles
-from minik8s.kubelet.criapi import (
-    ContainerStatus,
-    PodSandboxConfig,
-    PodSandboxStatus,
-    RuntimeService,
-    RuntimeServiceError,
-    SandboxState,
-)
+from minik8s.kubelet.criapi import ContainerStatus, PodSandboxConfig, PodSandboxStatus, RuntimeService, SandboxState
 from minik8s.kubelet.events import RecordEvent, node_reference
 from minik8s.kubelet.kuberuntime import containerconfig, limitations, podlimits
 from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions

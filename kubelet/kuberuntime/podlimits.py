@@ -5,10 +5,10 @@ A pod that has a sandbox is never asked, so it keeps running through an upgrade.
 
 from minik8s.api import pidlimit, podresources
 from minik8s.apimachinery import v1
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cm import hugepages
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import effective_limits, limits
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 
 _GET_POD_CGROUP = "use the native runtime, as root or with delegated cgroups (see: mk8s doctor)"

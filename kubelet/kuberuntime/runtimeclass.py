@@ -4,8 +4,8 @@ There is one runtime, so a pod that asks for another, such as a stronger sandbox
 """
 
 from minik8s.apimachinery import v1
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubeclient import ApiError, Client, TransportError
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.util.errors import error_text
 
 #: The handler names that select the default runtime.

@@ -7,6 +7,7 @@ import orjson
 from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import v1
 from minik8s.componentbase.tracing import tracehooks
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import unwanted
 from minik8s.kubelet.container import failures, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure
@@ -18,7 +19,6 @@ from minik8s.kubelet.criapi import (
     ContainerStatus,
     PodSandboxConfig,
     RuntimeService,
-    RuntimeServiceError,
 )
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.kuberuntime import loglinks

@@ -9,7 +9,7 @@ with link-local addresses, and spoof neighbour discovery.
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_interface
 from typing import ClassVar
 
-from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.network import iptables, nftables, sysctl
 from minik8s.util.linux.rtnetlink import Address, Link, Route, Rtnetlink
 

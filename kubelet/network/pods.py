@@ -16,7 +16,8 @@ from pathlib import Path
 
 from minik8s.apimachinery.addresses import by_family
 from minik8s.componentbase.tracing import tracehooks
-from minik8s.kubelet.criapi import PodSandboxConfig, PortMapping, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import PodSandboxConfig, PortMapping
 from minik8s.kubelet.network import hostports, restoration, sysctl
 from minik8s.kubelet.network.ipam import AddressesExhausted, Ipam
 from minik8s.kubelet.network.ipv6 import IPv6Addresses

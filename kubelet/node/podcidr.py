@@ -5,7 +5,8 @@ import logging
 from collections.abc import Callable
 
 from minik8s.apimachinery import v1
-from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeService
 from minik8s.util.backoff import Backoff
 
 log = logging.getLogger(__name__)

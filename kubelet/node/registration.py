@@ -11,9 +11,10 @@ from collections.abc import Awaitable, Callable, Collection
 from minik8s.api import volumes
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject, annotations, labels, now_rfc3339
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
-from minik8s.kubelet.criapi import Image, ImageService, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import Image, ImageService, RuntimeService
 from minik8s.kubelet.node import status
 from minik8s.kubelet.node.machine import MachineInfo
 from minik8s.kubelet.node.state import NodeState

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from minik8s.api.endedby import EndedBy
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import migrations
 from minik8s.kubelet.container.labels import pod_uid
 from minik8s.kubelet.container.observed import ObservedPod
@@ -20,7 +21,6 @@ from minik8s.kubelet.criapi import (
     NotFound,
     PodSandboxStatus,
     RuntimeService,
-    RuntimeServiceError,
     SandboxState,
 )
 from minik8s.kubelet.layout import Layout

@@ -4,9 +4,9 @@ import asyncio
 import logging
 from collections.abc import Collection
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cm.dra.manager import DRAManager
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.kuberuntime import loglinks
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper, remove_logs
 from minik8s.kubelet.layout import Layout

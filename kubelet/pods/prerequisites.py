@@ -7,8 +7,8 @@ from typing import Protocol, runtime_checkable
 
 from minik8s.apimachinery import v1
 from minik8s.componentbase.tracing import tracehooks
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.container import spec
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.kuberuntime.interruptible import Interruptible
 from minik8s.kubelet.references import ReferenceManager

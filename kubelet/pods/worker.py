@@ -24,11 +24,12 @@ from typing import TYPE_CHECKING
 from minik8s.api.pod import TERMINAL_PHASES, is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.componentbase.tracing import tracehooks
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubeclient import ApiError, TransportError, failureevents
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.criapi import ContainerState, ContainerStatus, PodSandboxStatus, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus, PodSandboxStatus
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager, SandboxFailure

@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.release import MINOR
-from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeService
 from minik8s.kubelet.probes import http, path
 from minik8s.net.httpstream import HttpError
 from minik8s.util.world import current_world

@@ -5,9 +5,10 @@ from collections.abc import Callable
 
 from minik8s.api.pod import TERMINAL_PHASES, is_terminal
 from minik8s.apimachinery import meta, v1
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.resources import linux_resources, qos_class
-from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, ContainerStatus, RuntimeService
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.layout import Layout

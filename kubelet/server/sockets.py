@@ -11,7 +11,8 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.criapi import ProcessLookup, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import ProcessLookup
 from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.lookup import RequestError
 from minik8s.kubelet.stats.kernel import process_file

@@ -13,7 +13,8 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
 from minik8s.api.volumes import claims_of
-from minik8s.kubelet.criapi import ContainerState, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.stats import exposition, sample

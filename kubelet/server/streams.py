@@ -11,7 +11,8 @@ import orjson
 from starlette.requests import Request
 from starlette.responses import Response
 
-from minik8s.kubelet.criapi import ExecSession, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import ExecSession
 from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.lookup import RequestError, find, running_container
 from minik8s.kubelet.spdy.connection import SpdyConnection

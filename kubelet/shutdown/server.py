@@ -22,9 +22,10 @@ import orjson
 
 from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import meta
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import unixsocket
 from minik8s.kubelet.container import labels, spec
-from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeService
 from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.podworkers import PodWorkers

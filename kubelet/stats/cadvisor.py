@@ -10,8 +10,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid
-from minik8s.kubelet.criapi import ContainerStats, ContainerStatus, ProcessLookup, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerStats, ContainerStatus, ProcessLookup
 from minik8s.kubelet.node.machine import MachineInfo
 from minik8s.kubelet.stats import filesystems, kernel
 from minik8s.kubelet.stats.kernel import Values

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 from minik8s.net import relay
 from minik8s.net.websocket import WebSocket, WebSocketError

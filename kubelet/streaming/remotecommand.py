@@ -13,7 +13,8 @@ from typing import Any, Protocol
 
 import orjson
 
-from minik8s.kubelet.criapi import ExecSession, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import ExecSession
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 from minik8s.net.websocket import WebSocket, WebSocketError
 

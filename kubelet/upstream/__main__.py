@@ -3,7 +3,7 @@
 import os
 import sys
 
-from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.upstream import launch
 
 

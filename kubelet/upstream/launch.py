@@ -7,11 +7,12 @@ import socket
 import sys
 from pathlib import Path
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.criapi import LinuxResources, RuntimeServiceError
+from minik8s.kubelet.criapi import LinuxResources
 from minik8s.kubelet.network import cnifiles
 from minik8s.kubelet.network.cni import plugin
 from minik8s.util import wait

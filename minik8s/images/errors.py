@@ -1,4 +1,4 @@
-"""The errors that image code raises. :mod:`kubelet.criapi` offers them to the rest of the kubelet."""
+"""The errors that image code raises."""
 
 from minik8s.api.pullcauses import PullCause
 

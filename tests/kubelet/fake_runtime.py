@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.criapi import (
     Container,
     ContainerConfig,
@@ -15,13 +16,11 @@ from minik8s.kubelet.criapi import (
     ContainerStats,
     ContainerStatus,
     Image,
-    ImageNotFound,
     LinuxResources,
     NotFound,
     PodSandbox,
     PodSandboxConfig,
     PodSandboxStatus,
-    RuntimeServiceError,
     SandboxState,
 )
 

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import unwanted
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.kuberuntime import sandboxbackoff
 from minik8s.util.backoff import Backoff
 

@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.upstream.launch import _await_listener
 
 

@@ -17,11 +17,12 @@ from pathlib import Path
 
 from minik8s.apiserver.admission.podstandards import BASELINE, violations
 from minik8s.checkout import source_path
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.criapi import ContainerState, Image, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, Image
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings, container_config, sandbox_config
 from minik8s.kubelet.volumes.volumeusage import volumes_in_use
 from tests.kubelet.cri.plain_user import NOBODY

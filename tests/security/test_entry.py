@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.shim import identity, mounts
 from minik8s.kubelet.cri.shim.processes import start_time
-from minik8s.kubelet.criapi import Mount, NamespaceMode, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.criapi import Mount, NamespaceMode, SecurityContext
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.conftest import native as node
 

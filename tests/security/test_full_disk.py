@@ -11,11 +11,12 @@ from typing import Any
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.native.places import state_directory
 from minik8s.kubelet.cri.native.purge import marked_processes, purge
 from minik8s.kubelet.cri.shim.processes import start_time
-from minik8s.kubelet.criapi import ContainerState, PortMapping, RuntimeServiceError, SandboxState
+from minik8s.kubelet.criapi import ContainerState, PortMapping, SandboxState
 from tests.e2e.conftest import start_and_purge
 from tests.e2e.running import Running
 from tests.kubelet.cri.conftest import Node, own_network

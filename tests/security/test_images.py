@@ -11,13 +11,14 @@ from typing import Any
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.references import parse
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.container.security import check_non_root
 from minik8s.kubelet.cri.native.imagestore import hosts
 from minik8s.kubelet.cri.native.imagestore.layers import layer_name
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import Image, Mount, RuntimeServiceError
+from minik8s.kubelet.criapi import Image, Mount
 from minik8s.testing import Cluster
 from tests.kubelet import making
 from tests.kubelet.cri import conftest as cri

@@ -10,7 +10,8 @@ from minik8s.cli.describers.writer import PrefixWriter
 from minik8s.cli.printers.printing import TablePrinter, print_objects
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.state.spec import Spec
-from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import PortMapping
 from minik8s.kubelet.network import hostports, routes
 from minik8s.kubelet.network.masquerade import Masquerade
 from minik8s.kubelet.network.pods import PodNetwork

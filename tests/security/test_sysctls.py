@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import NamespaceMode
 from minik8s.testing import Cluster
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.conftest import native as runtime

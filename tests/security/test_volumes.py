@@ -9,10 +9,11 @@ from typing import Any
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.container import dns
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.cri.shim import mounts, rootfs
-from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
+from minik8s.kubelet.criapi import NamespaceMode
 from minik8s.kubelet.volumes import atomic
 from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume
 from tests.kubelet.cri import conftest as cri

@@ -6,11 +6,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 from minik8s.apimachinery import v1
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.cm.cpus import assignment, checkpoint, cpuset
 from minik8s.kubelet.cm.cpus.cpuset import CpuSet
 from minik8s.kubelet.container import labels
-from minik8s.kubelet.criapi import LinuxResources, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import LinuxResources, RuntimeService
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.util import wait
 

@@ -12,13 +12,14 @@ from typing import Protocol, runtime_checkable
 from google.protobuf.message import DecodeError, Message
 
 from minik8s.apimachinery import meta, v1
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import unixsocket
 from minik8s.kubelet.cm.cpus.manager import CPUManager
 from minik8s.kubelet.cm.devices.manager import DeviceManager
 from minik8s.kubelet.cm.devices.proto import devices_pb2 as pb
 from minik8s.kubelet.cm.dra.manager import DRAManager
 from minik8s.kubelet.container import spec
-from minik8s.kubelet.criapi import RuntimeService, RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeService
 from minik8s.kubelet.plugins.handler import PluginError, PluginInfo
 from minik8s.kubelet.pods.podworkers import PodWorkers
 from minik8s.net.grpc.calls import ServerStream, Unary

@@ -11,11 +11,11 @@ from weakref import WeakValueDictionary
 from minik8s.api import resourceclaims
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.cm.dra import checkpoint
 from minik8s.kubelet.cm.dra.checkpoint import ClaimInfo, Device
 from minik8s.kubelet.cm.dra.drivers import DeviceDrivers
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.plugins.handler import PluginError
 from minik8s.util.errors import error_text
 

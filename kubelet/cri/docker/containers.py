@@ -7,11 +7,12 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.docker import objects, podman
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.pauseimages import PauseImages
 from minik8s.kubelet.cri.docker.streams import request
-from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import NotFound
 
 logger = logging.getLogger(__name__)
 

@@ -11,9 +11,10 @@ from urllib.parse import quote
 import docker
 import orjson
 
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet import unwanted
 from minik8s.kubelet.cri.docker.streams import EngineStream, get_json, request
-from minik8s.kubelet.criapi import ImageNotFound, NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import NotFound
 from minik8s.kubelet.images import progress
 from minik8s.kubelet.images.logins import attempts
 

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable, Mapping
 
 import orjson
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.docker.streams import request
-from minik8s.kubelet.criapi import RuntimeServiceError
 
 logger = logging.getLogger(__name__)
 

@@ -7,10 +7,11 @@ import tempfile
 from collections.abc import Iterable
 from pathlib import Path
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.docker.containers import Containers
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.shim import identity
-from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import NotFound
 
 _TABLES = ("etc/passwd", "etc/group")
 _MAX_BYTES = 1 << 24

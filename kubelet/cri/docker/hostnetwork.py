@@ -8,8 +8,8 @@ import asyncio
 import os
 from typing import Any
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.docker.engine import Engine
-from minik8s.kubelet.criapi import RuntimeServiceError
 
 #: Where the pause process finds the namespace.
 NAMESPACE = "/node-network"

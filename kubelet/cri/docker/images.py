@@ -7,9 +7,10 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+from minik8s.images.errors import ImageNotFound
 from minik8s.images.references import parse
 from minik8s.kubelet.cri.docker.engine import Engine
-from minik8s.kubelet.criapi import Image, ImageNotFound, Mount, NotFound
+from minik8s.kubelet.criapi import Image, Mount, NotFound
 from minik8s.kubelet.images import host, hostimage, replaced
 
 

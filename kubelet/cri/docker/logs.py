@@ -11,10 +11,11 @@ from collections.abc import AsyncIterator
 from itertools import takewhile
 from pathlib import Path
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.docker.objects import nanoseconds
 from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, get_json, request, split_frames
 from minik8s.kubelet.cri.shim.log import MAX_LINE, RotatingFile
-from minik8s.kubelet.criapi import LogLimits, NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import LogLimits, NotFound
 from minik8s.kubelet.logfiles import rotated
 from minik8s.util.backoff import Backoff
 

@@ -8,6 +8,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri.podfiles import read_profile
 from minik8s.kubelet.cri.shim.identity import CAPABILITIES
@@ -141,7 +142,7 @@ def _sysctls(config: criapi.PodSandboxConfig) -> dict[str, str]:
             for path, value in sysctls.namespaced_paths(config.sysctls, private_namespaces).items()
         }
     except ValueError as error:
-        raise criapi.RuntimeServiceError(str(error)) from error
+        raise RuntimeServiceError(str(error)) from error
 
 
 def resources(limits: criapi.LinuxResources) -> dict[str, int | str]:

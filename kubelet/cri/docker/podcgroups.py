@@ -9,11 +9,12 @@ import contextlib
 import logging
 from typing import TYPE_CHECKING
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.containerized import on_host
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.native.cgroups import POD_LIMITS, Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
-from minik8s.kubelet.criapi import PodSandboxConfig, RuntimeServiceError
+from minik8s.kubelet.criapi import PodSandboxConfig
 from minik8s.util.linux.privileges import has_root
 
 if TYPE_CHECKING:

@@ -11,11 +11,11 @@ from typing import Any
 
 import orjson
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.docker import objects
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.streams import request
 from minik8s.kubelet.cri.native.containers import signal_number
-from minik8s.kubelet.criapi import RuntimeServiceError
 
 _API = "/v4.0.0/libpod"
 _LOG_BYTES = 100 << 20

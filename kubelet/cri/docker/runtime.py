@@ -10,6 +10,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import containerized, criapi
 from minik8s.kubelet.cri import apparmor, cdi, hostprograms, keyrings
 from minik8s.kubelet.cri.docker import objects, sessions
@@ -26,7 +27,7 @@ from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.execsync import finish
 from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.cri.portforward import connect
-from minik8s.kubelet.criapi import ContainerState, NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, NotFound
 from minik8s.kubelet.images import hostimage, replaced
 from minik8s.kubelet.network.factory import network
 from minik8s.kubelet.network.interface import Plugins

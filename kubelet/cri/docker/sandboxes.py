@@ -7,13 +7,14 @@ from typing import Any
 
 import orjson
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.docker import hostnetwork, objects
 from minik8s.kubelet.cri.docker.containers import Containers
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.podfiles import hosts, of_host, resolv_conf
-from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError, SandboxState
+from minik8s.kubelet.criapi import NamespaceMode, SandboxState
 from minik8s.kubelet.network.interface import Network
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import PodNetwork, link_name

@@ -9,10 +9,11 @@ import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.readahead import ReadAhead
 from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, EngineStream, frames, request
-from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import NotFound
 from minik8s.net import relay
 from minik8s.util import wait
 from minik8s.util.linux import syscalls

@@ -12,7 +12,8 @@ from urllib.parse import urlencode
 import httptools
 import orjson
 
-from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import NotFound
 from minik8s.net import httpstream
 from minik8s.net.http1.reading import read_body
 

@@ -15,6 +15,7 @@ from minik8s.api.hollowbehavior import Behavior
 from minik8s.api.podresources import is_sidecar
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.release import BUILD
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.criapi import (
     Container,
@@ -30,7 +31,6 @@ from minik8s.kubelet.criapi import (
     PodSandbox,
     PodSandboxConfig,
     PodSandboxStatus,
-    RuntimeServiceError,
     SandboxState,
 )
 from minik8s.util.world import current_world

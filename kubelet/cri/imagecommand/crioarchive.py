@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 import orjson
 
 from minik8s.images.archive import Archive, checked_names, manifest_of, opened
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.manifest import manifest
 from minik8s.images.references import parse
-from minik8s.kubelet.criapi import RuntimeServiceError
 
 if TYPE_CHECKING:
     from minik8s.kubelet.cri.remote.images import RemoteImages

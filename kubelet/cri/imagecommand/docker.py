@@ -5,12 +5,13 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.images import DockerImages
 from minik8s.kubelet.cri.imagecommand.backend import ImageBackend
 from minik8s.kubelet.cri.imagecommand.building import baselayers
 from minik8s.kubelet.cri.native.images import with_tag
-from minik8s.kubelet.criapi import Image, RuntimeServiceError
+from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images import folder, hostimage, replaced
 
 

@@ -10,11 +10,12 @@ from pathlib import Path
 
 from minik8s.images import requests
 from minik8s.images.archive import Archive, opened
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.references import parse
 from minik8s.images.requests import Loaded, Result
 from minik8s.kubelet.cri.imagecommand.backend import ImageBackend
 from minik8s.kubelet.cri.imagecommand.building import baselayers, thinarchives
-from minik8s.kubelet.criapi import Image, RuntimeServiceError
+from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images import hostimage, progress
 
 _LATEST = (

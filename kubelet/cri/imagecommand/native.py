@@ -8,13 +8,14 @@ from typing import Any
 
 from minik8s.images import layout
 from minik8s.images.archive import checked_names, opened
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.references import parse
 from minik8s.kubelet.cri import privileges
 from minik8s.kubelet.cri.imagecommand.backend import ImageBackend
 from minik8s.kubelet.cri.imagecommand.building import baselayers, thinarchives
 from minik8s.kubelet.cri.native.images import HOST_PREFIX, NativeImages, RuntimeMode
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import Image, RuntimeServiceError
+from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images import folder
 
 

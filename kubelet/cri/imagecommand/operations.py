@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.images import requests
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.manifest import LayerTooLarge
 from minik8s.images.references import parse
 from minik8s.images.requests import Request, Result, Target
@@ -19,7 +20,6 @@ from minik8s.kubelet.cri.imagecommand import loading
 from minik8s.kubelet.cri.imagecommand.backend import ImageBackend
 from minik8s.kubelet.cri.imagecommand.building import build
 from minik8s.kubelet.cri.imagecommand.native import NativeBackend
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images import hostimage, pullrecords
 from minik8s.util.formats.sizes import megabytes
 from minik8s.util.host import diskspace, statefile

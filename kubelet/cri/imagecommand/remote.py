@@ -8,13 +8,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.platforms import choose
 from minik8s.kubelet.cri.imagecommand import crioarchive
 from minik8s.kubelet.cri.imagecommand.backend import ImageBackend
 from minik8s.kubelet.cri.imagecommand.building import baselayers
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.images import RemoteImages
-from minik8s.kubelet.criapi import Image, RuntimeServiceError
+from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images import folder, hostimage
 
 

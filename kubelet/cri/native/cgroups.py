@@ -13,10 +13,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native import cpusets, devices, hugetlb
 from minik8s.kubelet.cri.shim.processes import kill_listed
 from minik8s.kubelet.cri.shim.specs import CgroupMount
-from minik8s.kubelet.criapi import LinuxResources, PodSandboxConfig, RuntimeServiceError
+from minik8s.kubelet.criapi import LinuxResources, PodSandboxConfig
 from minik8s.util.linux.cgroups import CONTROLLERS, Hierarchies, delegated, mounted, writable
 
 logger = logging.getLogger(__name__)

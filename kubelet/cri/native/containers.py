@@ -16,6 +16,7 @@ import socket
 import time
 from typing import Any
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri.native import devices, plain, spec, usage
 from minik8s.kubelet.cri.native.images import NativeImages, only_host_image
@@ -25,7 +26,7 @@ from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
 from minik8s.kubelet.cri.native.sandboxes import Sandboxes
 from minik8s.kubelet.cri.native.shimclient import ShimConnection, ShimGone
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
-from minik8s.kubelet.criapi import ContainerState, NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, NotFound
 from minik8s.util import wait
 from minik8s.util.host import trees
 

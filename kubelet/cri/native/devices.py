@@ -11,8 +11,9 @@ import struct
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native.seccomp import system_calls
-from minik8s.kubelet.criapi import Device, RuntimeServiceError
+from minik8s.kubelet.criapi import Device
 
 _ANY = -1
 # (kind, major, minor, read-write-mknod): what runc and containerd allow every container

@@ -8,9 +8,10 @@ image store.
 import hashlib
 from collections.abc import Awaitable, Callable, Iterable
 
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.cri.native.imagestore.layers import HOST_LAYER
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles, ImageStore
-from minik8s.kubelet.criapi import Image, ImageNotFound, Mount, RuntimeServiceError
+from minik8s.kubelet.criapi import Image, Mount
 from minik8s.kubelet.images.host import HostLayer, programs
 
 HOST_PREFIX = "mk8s.local/"

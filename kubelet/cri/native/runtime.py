@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from minik8s.images import imagecache
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri import apparmor, cdi, privileges
 from minik8s.kubelet.cri.execsync import finish
@@ -25,7 +26,6 @@ from minik8s.kubelet.cri.native.sandboxes import Sandboxes
 from minik8s.kubelet.cri.native.session import Session, pipes
 from minik8s.kubelet.cri.portforward import connect
 from minik8s.kubelet.cri.shim import landlock
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network.factory import network
 from minik8s.kubelet.network.interface import Plugins
 from minik8s.util.linux import netns

@@ -9,6 +9,7 @@ import secrets
 import time
 from pathlib import Path
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi
 from minik8s.kubelet.cri import podfiles
 from minik8s.kubelet.cri.native import spec
@@ -17,7 +18,7 @@ from minik8s.kubelet.cri.native.records import Sandbox
 from minik8s.kubelet.cri.native.spawning import receive
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
-from minik8s.kubelet.criapi import NamespaceMode, NotFound, RuntimeServiceError, SandboxState
+from minik8s.kubelet.criapi import NamespaceMode, NotFound, SandboxState
 from minik8s.util.host import trees
 from minik8s.util.linux import netns
 

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.shim import wire
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.util import wait
 
 _TIMEOUT_SECONDS = 30.0

@@ -9,12 +9,12 @@ import sys
 from pathlib import Path
 from typing import Any
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri import shim
 from minik8s.kubelet.cri.native import interpreter
 from minik8s.kubelet.cri.native.places import MARK
 from minik8s.kubelet.cri.shim import wire
 from minik8s.kubelet.cri.shim.specs import ContainerSpec, PauseSpec
-from minik8s.kubelet.criapi import RuntimeServiceError
 
 _PACKAGE = Path(shim.__path__[0]).parent
 _BOOT = "import sys; sys.path.append(sys.argv[1]); from shim import spawner; spawner.main(3)"

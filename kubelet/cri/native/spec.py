@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri import keyrings
 from minik8s.kubelet.cri.native import plain
@@ -27,7 +28,7 @@ from minik8s.kubelet.cri.shim.specs import (
     Mount,
     PauseSpec,
 )
-from minik8s.kubelet.criapi import NamespaceMode, RuntimeServiceError
+from minik8s.kubelet.criapi import NamespaceMode
 from minik8s.kubelet.images.host import listings_directory
 from minik8s.util.linux import netns
 from minik8s.util.linux.privileges import other_users

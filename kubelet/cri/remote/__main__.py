@@ -5,10 +5,10 @@ import sys
 
 import orjson
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.remote import verbose
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images import hostimage
 
 _SECONDS = 20.0

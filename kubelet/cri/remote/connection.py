@@ -13,9 +13,10 @@ from typing import Any
 import grpc
 import grpc.aio
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.portforward import connect
 from minik8s.kubelet.cri.remote.proto import cri_pb2
-from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import NotFound
 
 _MAX_MESSAGE = 16 << 20  # as upstream's kubelet: ExecSync returns a command's whole output in one message
 _UCRED = struct.Struct("3i")

@@ -11,8 +11,9 @@ import shutil
 import tomllib
 from collections.abc import Sequence
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.references import parse
-from minik8s.kubelet.criapi import Image, RuntimeServiceError
+from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images import hostimage
 from minik8s.net import httpstream
 from minik8s.util.host import programs

@@ -6,10 +6,10 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.remote.connection import Connection, Unimplemented
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.util.retrylog import RetryLog
 
 logger = logging.getLogger(__name__)

@@ -11,13 +11,14 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Any
 
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.images.manifest import document
 from minik8s.images.references import parse, try_parse
 from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.remote import crio, messages, verbose
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
-from minik8s.kubelet.criapi import Image, ImageNotFound, NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import Image, NotFound
 from minik8s.kubelet.images import folder, host, hostimage
 from minik8s.util import wait
 from minik8s.util.host import programs

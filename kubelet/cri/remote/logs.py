@@ -7,11 +7,12 @@ import asyncio
 import logging
 import os
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.remote import messages
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.shim.log import put_aside
-from minik8s.kubelet.criapi import ContainerState, LogLimits, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, LogLimits
 
 logger = logging.getLogger(__name__)
 

@@ -17,7 +17,8 @@ from typing import Any
 
 import orjson
 
-from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import PortMapping
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import PodNetwork
 from minik8s.util.linux.rtnetlink import Rtnetlink

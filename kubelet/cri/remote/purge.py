@@ -1,11 +1,11 @@
 """Removes a node's pods from a CRI runtime that keeps running, for ``mk8s down``. The kubelet need not be alive."""
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.cri.remote import messages
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
-from minik8s.kubelet.criapi import RuntimeServiceError
 
 
 async def purge(endpoint: str, root_dir: str) -> list[str]:

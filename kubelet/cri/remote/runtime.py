@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri import apparmor, cdi, hostprograms, keyrings
 from minik8s.kubelet.cri.events import EventHub
@@ -26,7 +27,7 @@ from minik8s.kubelet.cri.remote.network import RemoteNetwork
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.remote.streaming import StreamingSession, stream
 from minik8s.kubelet.cri.shim import paths
-from minik8s.kubelet.criapi import ContainerState, ImageNotFound, NamespaceMode, NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, NamespaceMode, NotFound
 from minik8s.util import wait
 from minik8s.util.linux import cgroups, syscalls
 from minik8s.util.linux.privileges import has_root, other_users

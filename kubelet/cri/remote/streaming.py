@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 
 import orjson
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.remote.connection import Connection
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 from minik8s.net import httpstream, relay
 

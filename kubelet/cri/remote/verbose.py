@@ -8,7 +8,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
 
 Info = Mapping[str, str]
 

@@ -14,8 +14,9 @@ from typing import NamedTuple, Protocol, runtime_checkable
 from minik8s.api import sourceranges
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.addresses import address
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubeclient import Informer
-from minik8s.kubelet.criapi import PodSandbox, PodSandboxStatus, RuntimeServiceError, SandboxState
+from minik8s.kubelet.criapi import PodSandbox, PodSandboxStatus, SandboxState
 from minik8s.kubelet.network.balancers import rules
 from minik8s.net.hostaddress import is_loopback_balancer
 from minik8s.util import wait

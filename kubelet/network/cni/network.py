@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery import quantity
-from minik8s.kubelet.criapi import PodSandboxConfig, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import PodSandboxConfig
 from minik8s.kubelet.network import hostports
 from minik8s.kubelet.network.cni.attachment import Attachment, load
 from minik8s.kubelet.network.cni.configuration import Configuration, find

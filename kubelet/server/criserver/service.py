@@ -17,6 +17,7 @@ import orjson
 from google.protobuf.message import DecodeError
 
 from minik8s.componentbase.process import first_failure
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet import criapi, unixsocket
 from minik8s.kubelet.cri.native.runtime import NativeRuntime
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
@@ -63,9 +64,9 @@ async def _call(method: Callable[[Any], Awaitable[Any]], request_type: Any, data
         response = await asyncio.shield(method(request_type.FromString(data)))
     except DecodeError as error:
         raise RpcError(Code.INVALID_ARGUMENT, str(error)) from None
-    except (criapi.NotFound, criapi.ImageNotFound) as error:
+    except (criapi.NotFound, ImageNotFound) as error:
         raise RpcError(Code.NOT_FOUND, str(error)) from None
-    except criapi.RuntimeServiceError as error:
+    except RuntimeServiceError as error:
         raise RpcError(Code.UNKNOWN, str(error)) from None
     except TimeoutError as error:
         raise RpcError(Code.DEADLINE_EXCEEDED, str(error)) from None

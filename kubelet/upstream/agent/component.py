@@ -12,13 +12,13 @@ from minik8s.componentbase.flags import flag
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import Connecting, Logging
 from minik8s.componentbase.process import first_failure
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubeclient import Client, Config
 from minik8s.kubeclient.informer import Informer, without_managed_fields
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.network import RemoteNetwork
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.network import routes
 from minik8s.kubelet.upstream.agent.images import LocalImages
 from minik8s.util import wait

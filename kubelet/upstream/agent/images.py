@@ -11,12 +11,13 @@ from typing import Any
 import orjson
 
 from minik8s.componentbase.serving import asgi
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri import hostprograms
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.native.places import cluster_directories
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.images import RemoteImages
-from minik8s.kubelet.criapi import Mount, RuntimeServiceError
+from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.images import hostimage
 
 _RESOLVE = re.compile(r"/v2/([\w./-]+)/manifests/([\w.-]+)")

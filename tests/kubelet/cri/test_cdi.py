@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.meta import Object
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri import cdi
-from minik8s.kubelet.criapi import ContainerConfig, ContainerMetadata, Device, Mount, RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerConfig, ContainerMetadata, Device, Mount
 
 
 @pytest.fixture

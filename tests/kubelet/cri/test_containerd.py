@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.containerd import settings
 from minik8s.kubelet.cri.native.purge import purge
@@ -18,11 +19,7 @@ from minik8s.kubelet.cri.remote import purge as remote
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.criapi import (
-    ImageNotFound,
-    PortMapping,
-    RuntimeServiceError,
-)
+from minik8s.kubelet.criapi import PortMapping
 from tests.kubelet.cri.conftest import IMAGE, AnyNode, Engine, running
 from tests.kubelet.images.archives import docker_files, packed
 from tests.kubelet.images.docker_registry import HTPASSWD, PRIVATE, busybox_image, push, serving

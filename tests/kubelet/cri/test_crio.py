@@ -11,6 +11,7 @@ import socket
 import grpc
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.remote import runtime as runtime_module
 from minik8s.kubelet.cri.remote.connection import Connection
@@ -23,7 +24,6 @@ from minik8s.kubelet.criapi import (
     NamespaceMode,
     PodSandboxConfig,
     PodSandboxMetadata,
-    RuntimeServiceError,
 )
 from minik8s.kubelet.network.namespaces import entered
 from tests.security.wires import run

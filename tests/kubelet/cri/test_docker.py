@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.images import DockerImages
@@ -18,12 +19,10 @@ from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.criapi import (
     ContainerConfig,
     ContainerMetadata,
-    ImageNotFound,
     LinuxResources,
     Mount,
     NamespaceMode,
     NotFound,
-    RuntimeServiceError,
     SandboxState,
 )
 from tests.kubelet.cri.docker_node import ENDPOINT, IMAGE, REPOSITORY, DockerNode

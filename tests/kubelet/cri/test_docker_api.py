@@ -12,6 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet import unwanted
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.docker import engine as engine_module
@@ -21,12 +22,10 @@ from minik8s.kubelet.cri.native import cgroups
 from minik8s.kubelet.criapi import (
     ContainerConfig,
     ContainerMetadata,
-    ImageNotFound,
     LogLimits,
     Mount,
     PodSandboxConfig,
     PodSandboxMetadata,
-    RuntimeServiceError,
     SecurityContext,
 )
 from minik8s.kubelet.images import progress

@@ -1,7 +1,7 @@
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.imagecommand.building import dockerignore
-from minik8s.kubelet.criapi import RuntimeServiceError
 
 FILES = [".env", "README.md", "a*b", "app/.env", "app/main.py", "app/main.pyc", "docs/api/keep.md", "docs/old.md"]
 CASES = [

@@ -6,8 +6,9 @@ import os
 
 import pytest
 
+from minik8s.images.errors import ImageNotFound
 from minik8s.kubelet.cri.remote.images import RemoteImages
-from minik8s.kubelet.criapi import ImageNotFound, Mount
+from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.images import folder, host
 from minik8s.kubelet.images.hostfollower import HostFollower
 from minik8s.util.host import programs

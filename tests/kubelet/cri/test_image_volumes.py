@@ -2,8 +2,9 @@
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.remote.messages import supports_image_volumes
-from minik8s.kubelet.criapi import Mount, RuntimeServiceError
+from minik8s.kubelet.criapi import Mount
 from tests.kubelet.cri.conftest import BUSYBOX, CONTAINERD, AnyNode
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("busybox")]

@@ -6,16 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.criapi import (
-    ContainerState,
-    ContainerUser,
-    Device,
-    LinuxResources,
-    Mount,
-    RuntimeServiceError,
-    SecurityContext,
-)
+from minik8s.kubelet.criapi import ContainerState, ContainerUser, Device, LinuxResources, Mount, SecurityContext
 from tests import host
 from tests.kubelet.cri.conftest import SECONDS, Node
 from tests.waiting import eventually_async

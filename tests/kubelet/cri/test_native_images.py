@@ -10,12 +10,13 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native.cgroups import cpu_weight
 from minik8s.kubelet.cri.native.containers import signal_number
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.places import default_store
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.criapi import LinuxResources, Mount, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.criapi import LinuxResources, Mount, SecurityContext
 from tests.imagecommand import main as images
 from tests.kubelet.images.samples import write_server_image
 

@@ -7,10 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.remote import purge as remote
-from minik8s.kubelet.criapi import Device, LinuxResources, Mount, NamespaceMode, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.criapi import Device, LinuxResources, Mount, NamespaceMode, SecurityContext
 from tests.imagecommand import main as images
 from tests.kubelet.cri.conftest import CONTAINERD, Node
 from tests.kubelet.images.samples import write_server_image

@@ -9,13 +9,14 @@ from unittest.mock import AsyncMock, Mock
 import psutil
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri import connect, keyrings, privileges
 from minik8s.kubelet.cri.native.containers import signal_number
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.native.seccomp import system_calls
 from minik8s.kubelet.cri.shim import landlock, launch, users
-from minik8s.kubelet.criapi import ContainerState, LinuxResources, NamespaceMode, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.criapi import ContainerState, LinuxResources, NamespaceMode, SecurityContext
 from minik8s.kubelet.images import host
 from tests.kubelet.cri.conftest import SECONDS, Node
 from tests.kubelet.cri.streams import collect, read_until

@@ -4,14 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.criapi import (
-    DNSConfig,
-    NamespaceMode,
-    NotFound,
-    PodSandboxMetadata,
-    RuntimeServiceError,
-    SandboxState,
-)
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import DNSConfig, NamespaceMode, NotFound, PodSandboxMetadata, SandboxState
 from tests.kubelet.cri.conftest import Node
 from tests.kubelet.cri.streams import CLIENT, SERVER
 

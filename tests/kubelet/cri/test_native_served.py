@@ -10,10 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.remote import streaming
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
-from minik8s.kubelet.criapi import NotFound, RuntimeServiceError
+from minik8s.kubelet.criapi import NotFound
 from minik8s.kubelet.server import criserver
 from minik8s.util.host.system import socket_path
 from tests.kubelet.cri.conftest import IMAGE

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.criapi import ContainerState, RuntimeServiceError, SecurityContext
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState, SecurityContext
 from tests.kubelet.cri.conftest import SECONDS, Node
 from tests.kubelet.cri.streams import collect, read_until
 

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.criapi import Mount, NamespaceMode, RuntimeServiceError, SecurityContext
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import Mount, NamespaceMode, SecurityContext
 from minik8s.util.linux.rtnetlink import Rtnetlink
 from tests.kubelet.cri.conftest import Node
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of

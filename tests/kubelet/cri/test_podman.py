@@ -5,10 +5,11 @@ from functools import partial
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.docker import watcher
 from minik8s.kubelet.cri.docker.purge import purge
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.criapi import ContainerState, Mount, NamespaceMode, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.criapi import ContainerState, Mount, NamespaceMode, SecurityContext
 from tests.imagecommand import main as images
 from tests.kubelet.cri import contract
 from tests.kubelet.cri.conftest import Engine

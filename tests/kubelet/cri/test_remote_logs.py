@@ -2,9 +2,10 @@
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.remote.logs import LogRotation
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
-from minik8s.kubelet.criapi import LogLimits, RuntimeServiceError
+from minik8s.kubelet.criapi import LogLimits
 
 
 class ExitingContainer:

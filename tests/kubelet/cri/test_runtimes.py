@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.criapi import (
@@ -14,12 +15,10 @@ from minik8s.kubelet.criapi import (
     ContainerMetadata,
     ContainerState,
     Device,
-    ImageNotFound,
     LinuxResources,
     Mount,
     NamespaceMode,
     PortMapping,
-    RuntimeServiceError,
     SecurityContext,
 )
 from tests.disks import loop_device

@@ -5,7 +5,8 @@ from pathlib import Path
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.criapi import ContainerState, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import ContainerState
 from minik8s.kubelet.thresholds import Observations
 from tests.kubelet.conftest import Node, condition
 from tests.kubelet.server.client import KubeletClient

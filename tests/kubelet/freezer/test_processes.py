@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.freezer import processes
 from tests.waiting import eventually
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import RuntimeServiceError
 from tests.imagecommand import main
 from tests.kubelet.cri import conftest as cri
 from tests.kubelet.images.archives import FULL, REF, docker_files, layout, load, packed

@@ -12,11 +12,11 @@ import pytest
 from minik8s.cluster.operations.recovery import archive
 from minik8s.images import imagecache
 from minik8s.images.archive import opened
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native.imagestore import layers as layers_module
 from minik8s.kubelet.cri.native.imagestore import seals
 from minik8s.kubelet.cri.native.imagestore.cache import LayerCache, free_disk
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import RuntimeServiceError
 from tests.kubelet.images.registry_server import FakeRegistry, build, digest_of, tar_of
 
 pytestmark = pytest.mark.root

@@ -10,8 +10,9 @@ import pytest
 
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.planning.parts import Request
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import RuntimeServiceError, SecurityContext
+from minik8s.kubelet.criapi import SecurityContext
 from tests.kubelet.cri.conftest import Node, native, own_network  # noqa: F401 - fixtures
 from tests.kubelet.images.docker_registry import HTPASSWD, PRIVATE, busybox_image, push, serving
 

@@ -2,7 +2,8 @@
 
 from unittest import mock
 
-from minik8s.kubelet.criapi import Image, Mount, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import Image, Mount
 from minik8s.kubelet.images.gc import ImageGCManager, oldest
 from minik8s.kubelet.thresholds import Observations
 from tests.kubelet.fake_runtime import FakeImages, FakeRuntime

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.references import parse
 from minik8s.kubelet.cri.native.imagestore import hosts
-from minik8s.kubelet.criapi import RuntimeServiceError
 
 HOSTS = """
 server = "https://registry.example"

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from minik8s.api.pullcauses import PullCause
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.images.references import parse
 from minik8s.kubelet.cri.containerd import settings
 from minik8s.kubelet.cri.native.imagestore import hosts
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images.logins import sources
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 

@@ -6,10 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.criapi import ImageService, RuntimeServiceError
+from minik8s.kubelet.criapi import ImageService
 from minik8s.kubelet.images.loopback_registry import LoopbackRegistryImages, around
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 

@@ -7,9 +7,9 @@ import tarfile
 import pytest
 
 from minik8s.images.archive import opened
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native.imagestore import layers
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import RuntimeServiceError
 from tests.kubelet.images.registry_server import FakeRegistry, build, digest_of, tar_of
 from tests.kubelet.images.samples import NET_BIND_SERVICE, directory, entry
 

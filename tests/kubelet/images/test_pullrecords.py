@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import Image, RuntimeServiceError
+from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images import pullrecords
 from minik8s.kubelet.images.pullrecords import PullRecords
 from minik8s.kubelet.kuberuntime.imagemanager import ImageManager

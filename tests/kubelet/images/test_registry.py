@@ -14,11 +14,11 @@ import pytest
 
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.planning.parts import Request
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.manifest import Blob, manifest
 from minik8s.images.references import parse
 from minik8s.kubelet.cri.native.imagestore import registry
 from minik8s.kubelet.cri.native.imagestore.registry import Registry
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images import progress
 from minik8s.net.tls import truststore
 from tests.kubelet.images.registry_server import build

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from minik8s.images import layout
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.images.manifest import DigestMismatch
 from minik8s.images.platforms import choose
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
 from tests.kubelet.images.like_containerd.layers import zstd
 from tests.kubelet.images.like_containerd.mock import Registry, Response
 from tests.kubelet.images.registry_server import OCI_INDEX, FakeRegistry, build, digest_of, tar_of

@@ -6,9 +6,10 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.meta import Object
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import ContainerFailure
-from minik8s.kubelet.criapi import Image, RuntimeServiceError
+from minik8s.kubelet.criapi import Image
 from minik8s.kubelet.images import progress
 from minik8s.kubelet.kuberuntime import imagemanager
 from minik8s.kubelet.kuberuntime.imagemanager import ImageManager, credentials, policy_of

@@ -3,7 +3,8 @@
 import pytest
 
 from minik8s.api.pidlimit import DEFAULT_MAX_PIDS
-from minik8s.kubelet.criapi import RuntimeFeatures, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import RuntimeFeatures
 from minik8s.kubelet.eviction import oom
 from minik8s.kubelet.kuberuntime import podlimits
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings

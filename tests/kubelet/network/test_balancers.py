@@ -10,7 +10,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.kubelet.criapi import RuntimeServiceError, SandboxState
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import SandboxState
 from minik8s.kubelet.network.balancers import Balancer, LoopbackBalancers, loopback_balancers
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import BRIDGE

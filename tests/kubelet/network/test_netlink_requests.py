@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, MagicMock, call
 
 import pytest
 
-from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.network import pods, routes
 from minik8s.util.linux.rtnetlink import BOOT, Link, Route
 

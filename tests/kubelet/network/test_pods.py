@@ -12,7 +12,8 @@ from typing import Any
 
 import pytest
 
-from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.criapi import PortMapping
 from minik8s.kubelet.network import routes
 from minik8s.kubelet.network.masquerade import Masquerade
 from minik8s.kubelet.network.namespaces import entered

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.criapi import RuntimeServiceError
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.resize.plan import update_status
 from tests.kubelet.conftest import Node, condition
 

@@ -8,13 +8,13 @@ import tempfile
 from pathlib import Path
 
 from minik8s.images import requests
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.manifest import InvalidImage
 from minik8s.images.references import parse
 from minik8s.images.requests import Result
 from minik8s.kubelet.cri.imagecommand import loading
 from minik8s.kubelet.cri.imagecommand.backend import ImageBackend
 from minik8s.kubelet.cri.imagecommand.building import dockerignore
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images import folder, hostimage
 from minik8s.kubelet.images.host import PROGRAMS
 

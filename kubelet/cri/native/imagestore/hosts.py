@@ -15,9 +15,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.references import Reference
 from minik8s.kubelet import nodeview
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images.logins import sources
 from minik8s.net.tls import truststore
 

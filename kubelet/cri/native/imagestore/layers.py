@@ -20,12 +20,12 @@ from typing import TYPE_CHECKING
 
 from minik8s.api.pullcauses import PullCause
 from minik8s.images import imagecache, layerholds, layout
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.manifest import MAX_DOCUMENT, Blob, InvalidImage, LayerTooLarge, hexadecimal
 from minik8s.kubelet.cri.native.imagestore import deletions, locks, migrations, mounts, parents
 from minik8s.kubelet.cri.native.imagestore.cache import CachedLayer, LayerCache, mapping_of, size_limit
 from minik8s.kubelet.cri.native.imagestore.owners import Mappings, Owners, current_mapping
 from minik8s.kubelet.cri.native.imagestore.seals import Seals
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images import host, progress
 from minik8s.util.host import diskspace, programs, statefile, trees
 

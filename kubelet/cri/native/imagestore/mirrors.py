@@ -6,10 +6,10 @@ from functools import partial
 from typing import TypeVar
 from urllib.parse import urlsplit
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.references import Reference
 from minik8s.kubelet.cri.native.imagestore import hosts
 from minik8s.kubelet.cri.native.imagestore.registry import Registry
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images.logins import attempts
 
 logger = logging.getLogger(__name__)

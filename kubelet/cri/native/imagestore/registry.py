@@ -18,12 +18,12 @@ from typing import Any, Literal, NamedTuple
 import httpx
 
 from minik8s.api.pullcauses import PullCause
+from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.images.manifest import MAX_DOCUMENT, Blob, DigestMismatch, InvalidImage, document
 from minik8s.images.platforms import INDEXES, MANIFESTS
 from minik8s.images.references import DIGEST, Reference
 from minik8s.kubelet.cri.native.imagestore.hosts import Endpoint
 from minik8s.kubelet.cri.native.imagestore.responses import challenges, explanation, retry_after
-from minik8s.kubelet.criapi import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images import progress
 from minik8s.net import egress
 from minik8s.util.backoff import Backoff

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.images import layerholds, layout, platforms
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.manifest import check_settings, configuration, manifest
 from minik8s.images.references import Reference, parse
 from minik8s.kubelet.cri.native.imagestore import mounts
@@ -25,7 +26,7 @@ from minik8s.kubelet.cri.native.imagestore.index import REMEDY, Entry, ImageInde
 from minik8s.kubelet.cri.native.imagestore.layers import LayerStore, layer_name
 from minik8s.kubelet.cri.native.imagestore.locks import locked
 from minik8s.kubelet.cri.native.imagestore.owners import Owners
-from minik8s.kubelet.criapi import Image, RuntimeServiceError
+from minik8s.kubelet.criapi import Image
 
 if TYPE_CHECKING:
     from minik8s.images.archive import Archive

@@ -6,9 +6,9 @@ from contextlib import closing
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native.imagestore import registry as client
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
-from minik8s.kubelet.criapi import RuntimeServiceError
 from minik8s.kubelet.images.logins import sources
 from minik8s.util.backoff import Backoff
 from tests.kubelet.cri.conftest import CONTAINERD, own_containerd  # noqa: F401 - a fixture

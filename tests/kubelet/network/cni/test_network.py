@@ -12,11 +12,12 @@ from typing import Any
 
 import pytest
 
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.docker import purge as docker
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.shim.processes import start_time
-from minik8s.kubelet.criapi import PortMapping, RuntimeServiceError
+from minik8s.kubelet.criapi import PortMapping
 from minik8s.kubelet.network.interface import Plugins
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.streams import CLIENT, SERVER
