@@ -74,6 +74,7 @@ class Progress:
         import asyncio  # imported lazily: commands that never wait start faster
 
         loop = asyncio.get_running_loop()
+        timer: asyncio.Handle | None = None
 
         def draw(frame: int) -> None:
             nonlocal timer
@@ -82,7 +83,8 @@ class Progress:
             timer = loop.call_later(0.1, draw, frame + 1)
 
         self._status = what
-        timer = loop.call_soon(draw, 0) if self._terminal else None
+        if self._terminal:
+            timer = loop.call_soon(draw, 0)
         try:
             yield
         finally:
