@@ -66,6 +66,13 @@ def test_a_half_solved_exercise_keeps_its_half(folders):
     assert "NodeResourcesFit" in runpy.run_path(str(path))
 
 
+def test_an_answer_keeps_a_name_that_its_file_imported_and_that_is_gone(folders):
+    course = Course(folders / "started")
+    path = edit(course, "replicaset-controller", STUB, "return key_of")
+    build.start(course, course.exercise("replicaset-controller"))
+    assert runpy.run_path(str(path))["key_of"]({"metadata": {"namespace": "a", "name": "b"}}) == "a/b"
+
+
 @pytest.mark.parametrize("is_in_function", [False, True])
 def test_a_learners_own_import_that_has_moved_is_named_with_its_new_place(folders, is_in_function):
     course = Course(folders / "started")
