@@ -89,8 +89,8 @@ class App(FastAPI):
         if not self._context.options.enable_fault_injection:
             return []
         # Imported here, so that a server without fault injection starts sooner and stays smaller.
-        from minik8s.apiserver.faults.filter import FaultFilter
-        from minik8s.apiserver.routes import faults
+        from minik8s.apiserver.faults.filter import FaultFilter  # noqa: PLC0415
+        from minik8s.apiserver.routes import faults  # noqa: PLC0415
 
         injector = Injector(self._context.options.fault_injection_log)
         injector.configure(Settings.model_validate_json(self._context.options.fault_injection_settings))

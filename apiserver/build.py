@@ -83,7 +83,7 @@ def build_context(options: Options) -> Context:
 def _build_store(client: EtcdClient, options: Options) -> Store:
     if not options.encryption_provider_config:
         return Store(client, options.etcd_prefix)
-    from minik8s.apiserver.encryption.store import EncryptedStore
+    from minik8s.apiserver.encryption.store import EncryptedStore  # noqa: PLC0415
 
     return EncryptedStore.from_file(client, options.etcd_prefix, options.encryption_provider_config)
 
@@ -92,7 +92,7 @@ def _watch_encryption_config(context: Context) -> None:
     """Add the KMS health check, and reload the encryption configuration if the flags ask for it."""
     if not context.options.encryption_provider_config:
         return
-    from minik8s.apiserver.encryption.store import EncryptedStore
+    from minik8s.apiserver.encryption.store import EncryptedStore  # noqa: PLC0415
 
     store = context.store
     reload = context.options.encryption_provider_config_automatic_reload
@@ -155,7 +155,7 @@ def _add_extensions(context: Context) -> None:
 
     def changed(change: Change | None) -> None:
         if context.custom is None and len(definitions):
-            from minik8s.apiserver.extensions.kinds import CustomKinds
+            from minik8s.apiserver.extensions.kinds import CustomKinds  # noqa: PLC0415
 
             context.custom = CustomKinds(context)
         if context.custom is not None:

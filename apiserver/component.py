@@ -90,7 +90,7 @@ def _app(context: Context) -> App:
     has_audit_backend = options.audit_log_path or options.audit_webhook_config_file
     if not (options.audit_policy_file and has_audit_backend):
         return App(context)
-    from minik8s.apiserver.audit import auditor
+    from minik8s.apiserver.audit import auditor  # noqa: PLC0415
 
     return App(context, auditor.from_options(options))
 

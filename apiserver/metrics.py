@@ -198,7 +198,7 @@ def gauge(name: str, help: str, names: Labels, values: Mapping[Labels, float]) -
 
 def histogram(name: str, help: str, names: Labels, values: Mapping[Labels, Histogram]) -> Family:
     """Build a histogram family with one histogram per label set."""
-    from prometheus_client.core import HistogramMetricFamily
+    from prometheus_client.core import HistogramMetricFamily  # noqa: PLC0415
 
     family = HistogramMetricFamily(name, help, labels=names)
     for key, value in sorted(values.items()):

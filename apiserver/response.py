@@ -45,7 +45,7 @@ class Response:
 
     def to_yaml(self) -> None:
         """Re-encode the JSON body as YAML, with keys sorted as upstream sorts them."""
-        from minik8s.util.formats import yamlwriter  # rarely needed
+        from minik8s.util.formats import yamlwriter  # noqa: PLC0415 - rarely needed
 
         self.body = yamlwriter.dump(orjson.loads(whole(self.body))).encode()
         self.content_type = b"application/yaml"

@@ -161,7 +161,7 @@ def _read_comma_separated(text: str) -> list[str]:
     """Split a list value at commas. As in pflag, an item that contains a comma is written in double quotes."""
     if '"' not in text or "\n" in text or "\r" in text:
         return text.split(",")
-    import csv
+    import csv  # noqa: PLC0415
 
     return next(csv.reader([text]))
 

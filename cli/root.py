@@ -17,7 +17,7 @@ def run(name: str, arguments: list[str], *, uses_kuberc: bool = True) -> int:
     A command that is a step of another passes ``uses_kuberc=False``: a default such as ``dry-run`` would defeat it.
     """
     if not name and arguments[:1] == ["__complete"]:
-        from minik8s.cli.cmd.completion import complete
+        from minik8s.cli.cmd.completion import complete  # noqa: PLC0415
 
         return complete(arguments[1:])
     if name in MODULES and (command := load(name)).is_local:
@@ -37,7 +37,7 @@ def _preference(arguments: list[str]) -> dict[str, Any]:
     path = _flag_value(arguments, "--kuberc")
     if not (path or os.environ.get("KUBERC") or os.path.exists(os.path.expanduser("~/.kube/kuberc"))):
         return {}
-    from minik8s.cli.util import kuberc
+    from minik8s.cli.util import kuberc  # noqa: PLC0415
 
     verbosity = _flag_value(arguments, "-v", "--v")
     return kuberc.load(path, int(verbosity) if verbosity.isdecimal() else 0)
@@ -74,25 +74,25 @@ def _expand(preference: dict[str, Any], name: str, arguments: list[str]) -> tupl
 
 def _run_expanded(name: str, arguments: list[str], preference: dict[str, Any], entries: list[Any]) -> int:
     if name not in MODULES:
-        from minik8s.cli.cmd import help
+        from minik8s.cli.cmd import help  # noqa: PLC0415
 
         return help.without_command(name, arguments)
     if name == "create" and arguments and not arguments[0].startswith("-"):
-        from minik8s.cli.cmd.plugin import exec_plugin
+        from minik8s.cli.cmd.plugin import exec_plugin  # noqa: PLC0415
 
         exec_plugin(arguments, "kubectl-create")
     command = load(name)
     try:
         options = _parse(command, arguments)
         for entry in entries:
-            from minik8s.cli.util import kuberc
+            from minik8s.cli.util import kuberc  # noqa: PLC0415
 
             kuberc.set_defaults(entry, options)
     except FlagError as error:
         return _report(command, error)
     if options.help:
         return _print_help(name)
-    from minik8s.cli.util.session import execute
+    from minik8s.cli.util.session import execute  # noqa: PLC0415
 
     assert isinstance(options, GlobalOptions)
     options.preference = preference
@@ -127,7 +127,7 @@ def _report(command: Command, error: FlagError) -> int:
 
 
 def _print_help(name: str) -> int:
-    from minik8s.cli.cmd import help
+    from minik8s.cli.cmd import help  # noqa: PLC0415
 
     print(help.command_help(name))
     return 0

@@ -82,7 +82,7 @@ def shutdown_manager(
     )
     if not grace_periods:
         return None
-    from minik8s.kubelet.shutdown.manager import ShutdownManager  # loads D-Bus
+    from minik8s.kubelet.shutdown.manager import ShutdownManager  # noqa: PLC0415 - loads D-Bus
 
     return ShutdownManager(grace_periods, cache, status_manager, state.request_update, record_event)
 

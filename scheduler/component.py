@@ -110,7 +110,7 @@ def _setup(
 ) -> Setup:
     """Return the profiles of the configuration or, without one, the default profile."""
     if configuration is not None:
-        from minik8s.scheduler.configuration.configured import configured
+        from minik8s.scheduler.configuration.configured import configured  # noqa: PLC0415
 
         return configured(configuration, client, SCHEDULER_NAME, selectors, storage, devices)
     plugins = default_plugins(selectors, storage=storage, devices=devices)

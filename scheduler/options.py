@@ -23,7 +23,7 @@ def read(argv: Sequence[str] | None = None) -> Options:
     configurations: list[Configuration] = []
 
     def load_configuration(document: dict[str, Any]) -> dict[str, Any]:
-        from minik8s.scheduler.configuration import loader
+        from minik8s.scheduler.configuration import loader  # noqa: PLC0415
 
         configurations.append(loader.read(document))
         return loader.flags(document)

@@ -152,8 +152,8 @@ class CertificateSubjectRestriction(Plugin):
         spec = attributes.obj["spec"]
         if spec.get("signerName") != _CLIENT_SIGNER:
             return
-        from cryptography import x509  # imported lazily: only certificate requests need it
-        from cryptography.x509.oid import NameOID
+        from cryptography import x509  # noqa: PLC0415 - only certificate requests need it
+        from cryptography.x509.oid import NameOID  # noqa: PLC0415
 
         try:
             request = x509.load_pem_x509_csr(b64decode(spec.get("request") or ""))

@@ -220,7 +220,7 @@ def _check_signing_request(node: str, attributes: Attributes) -> str | None:
     spec = (attributes.obj or {}).get("spec") or {}
     if attributes.operation != "CREATE" or spec.get("signerName") not in _KUBELET_SIGNERS:
         return None
-    from cryptography import x509  # imported lazily: only certificate requests need it
+    from cryptography import x509  # noqa: PLC0415 - only certificate requests need it
 
     try:
         subject = x509.load_pem_x509_csr(b64decode(spec.get("request") or "")).subject

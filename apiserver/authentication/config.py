@@ -61,7 +61,8 @@ def _compiled(variable: str, *, is_rule: bool = False) -> BeforeValidator:
         _refuse(not isinstance(text, str), "must be a string; put it in quotes")
         if not text:
             return None
-        from minik8s.apiserver.authentication.expressions import Expression  # CEL is large, and may be absent
+        # CEL is large, and may be absent.
+        from minik8s.apiserver.authentication.expressions import Expression  # noqa: PLC0415
 
         return Expression(str(text), variable, is_rule=is_rule)
 

@@ -19,7 +19,7 @@ def optional_authenticators(options: Options, cacher: Cacher) -> list[TokenAuthe
         assert secrets is not None, "secrets are a row of the resource table"
         authenticators.append(BootstrapTokens(cacher.cache(secrets)))
     if options.oidc_issuer_url or options.authentication_config:
-        from minik8s.apiserver.authentication.oidc import OpenIdTokens
+        from minik8s.apiserver.authentication.oidc import OpenIdTokens  # noqa: PLC0415
 
         oidc = OpenIdTokens(options, options.service_account_issuers)
         if options.authentication_config:
@@ -37,7 +37,7 @@ def anonymous_access(options: Options, authenticators: list[TokenAuthenticator])
     """Return whether requests without credentials are accepted, or the only paths at which they are."""
     if not options.authentication_config:
         return options.anonymous_auth
-    from minik8s.apiserver.authentication.oidc import OpenIdTokens
+    from minik8s.apiserver.authentication.oidc import OpenIdTokens  # noqa: PLC0415
 
     [anonymous] = (each.anonymous for each in authenticators if isinstance(each, OpenIdTokens))
     if anonymous is None:

@@ -75,7 +75,8 @@ class Authorizer:
         if self.uses_roles:
             self._follow_rbac()
         if "Node" in modes:
-            from minik8s.apiserver.authorization.defaults import node_rules  # a large table, not needed in every mode
+            # A large table, not needed in every mode.
+            from minik8s.apiserver.authorization.defaults import node_rules  # noqa: PLC0415
 
             self.pods = _CachedPodGraph(_cache(cacher, "", "pods"))
             self._node = NodeAuthorizer(self.pods, self._read, node_rules())

@@ -100,8 +100,8 @@ def aesgcm(name: str, secret: bytes) -> Key:
 def secretbox(name: str, secret: bytes) -> Key:
     """Return an XSalsa20-Poly1305 key, which needs the optional PyNaCl package."""
     try:
-        from nacl.exceptions import CryptoError
-        from nacl.secret import SecretBox
+        from nacl.exceptions import CryptoError  # noqa: PLC0415
+        from nacl.secret import SecretBox  # noqa: PLC0415
     except ImportError:
         raise ValueError("secretbox needs PyNaCl: pip install 'minik8s[secretbox]'") from None
     box = SecretBox(secret)

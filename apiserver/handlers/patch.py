@@ -124,7 +124,7 @@ class Patch:
 
     def _apply(self, current: Object) -> Any:
         # Imported on demand: most servers see only one or two patch types.
-        from minik8s.apimachinery.patch import json_merge, json_patch, strategic
+        from minik8s.apimachinery.patch import json_merge, json_patch, strategic  # noqa: PLC0415
 
         if self._media == patch.JSON_PATCH:
             return json_patch.apply(current, self._document, missing_is_null=True)

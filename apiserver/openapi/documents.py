@@ -40,7 +40,7 @@ def load_definitions(version: int) -> dict[str, Object]:
     definitions: dict[str, Object] = orjson.loads(gzip.decompress(packed))
     _describe(definitions)
     if served() is not RESOURCES:
-        from minik8s.apiserver.extensions import openapi  # most servers have no custom kinds
+        from minik8s.apiserver.extensions import openapi  # noqa: PLC0415 - most servers have no custom kinds
 
         definitions |= openapi.definitions(version)
     return definitions

@@ -154,7 +154,7 @@ def main() -> int:
         name, size = line.decode().split()
         definitions = sys.stdin.buffer.read(int(size))
         if definitions or served() is not RESOURCES:
-            from minik8s.apiserver.extensions import openapi  # brings most of the server with it
+            from minik8s.apiserver.extensions import openapi  # noqa: PLC0415 - brings most of the server with it
 
             openapi.register_kinds(orjson.loads(definitions or b"[]"))
         document = gzip.compress(render(name), 6, mtime=0)

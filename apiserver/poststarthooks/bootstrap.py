@@ -233,7 +233,7 @@ class _ClusterAuthenticationInfo:
         self._endpoint = endpoint_of(context, "", "configmaps")
         self._own_data = {"client-ca-file": Path(context.options.client_ca_file).read_text()}
         if context.options.requestheader_client_ca_file:
-            from minik8s.apiserver.authentication.requestheader import published
+            from minik8s.apiserver.authentication.requestheader import published  # noqa: PLC0415
 
             self._own_data |= published(context.options)
         self._published_revision = 0
@@ -282,7 +282,7 @@ def names(published: str, own: str) -> str:
 
 
 def _is_unexpired(certificate: str) -> bool:
-    from cryptography import x509  # only needed if API servers have different CAs
+    from cryptography import x509  # noqa: PLC0415 - only needed if API servers have different CAs
 
     try:
         expiry = x509.load_pem_x509_certificate(certificate.encode()).not_valid_after_utc

@@ -65,7 +65,8 @@ def _match_condition_errors(webhooks: Sequence[Object], stored: Sequence[Object]
     for i, webhook in enumerate(webhooks):
         conditions = webhook.get("matchConditions") or []
         if conditions and conditions not in stored_conditions:
-            from minik8s.apiserver.admission.compilation import compile_errors_of_conditions  # loads the type checker
+            # Loads the type checker.
+            from minik8s.apiserver.admission.compilation import compile_errors_of_conditions  # noqa: PLC0415
 
             errors += compile_errors_of_conditions(conditions, f"webhooks[{i}].matchConditions")
     return errors
@@ -122,7 +123,8 @@ class MutatingPolicyStrategy(_PolicyStrategy):
         errors = validate_mutating_policy(obj["spec"], "spec")
         if errors:
             return errors
-        from minik8s.apiserver.admission.compilation import compile_errors_of_mutating_policy  # loads the type checker
+        # Loads the type checker.
+        from minik8s.apiserver.admission.compilation import compile_errors_of_mutating_policy  # noqa: PLC0415
 
         return compile_errors_of_mutating_policy(obj["spec"], "spec")
 
@@ -144,7 +146,8 @@ class AdmissionPolicyStrategy(_PolicyStrategy):
         errors = validate_policy(obj["spec"], obj["metadata"].get("name", ""), "spec")
         if errors:
             return errors
-        from minik8s.apiserver.admission.compilation import compile_errors_of_policy  # loads the type checker
+        # Loads the type checker.
+        from minik8s.apiserver.admission.compilation import compile_errors_of_policy  # noqa: PLC0415
 
         return compile_errors_of_policy(obj["spec"], "spec")
 
@@ -170,7 +173,8 @@ class AdmissionPolicyStrategy(_PolicyStrategy):
 
 def _check_types(policy: Object) -> None:
     """Write type-checking warnings into the policy's status. Upstream's controller manager does this asynchronously."""
-    from minik8s.apiserver.admission.policies.typechecking import expression_warnings  # loads the type checker
+    # Loads the type checker.
+    from minik8s.apiserver.admission.policies.typechecking import expression_warnings  # noqa: PLC0415
 
     warnings = expression_warnings(policy["spec"])
     policy["status"] = {

@@ -82,16 +82,16 @@ class CustomResourceDefinitionStrategy(Strategy):
         return objectmeta.validate(obj["metadata"], False, validate_name) + self.rules(obj)
 
     def rules(self, obj: Object) -> list[FieldError]:
-        from minik8s.apiserver.extensions import validation
+        from minik8s.apiserver.extensions import validation  # noqa: PLC0415
 
         return validation.validate(obj)
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        from minik8s.apiserver.extensions import validation
+        from minik8s.apiserver.extensions import validation  # noqa: PLC0415
 
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + validation.validate(new, old)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
-        from minik8s.apiserver.extensions import validation
+        from minik8s.apiserver.extensions import validation  # noqa: PLC0415
 
         return validation.validate_names((new.get("status") or {}).get("acceptedNames") or {}, "status.acceptedNames")

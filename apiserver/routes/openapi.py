@@ -26,13 +26,13 @@ def router(context: Context) -> APIRouter:
 
     @functools.cache
     def rendered() -> "DocumentCache":
-        from minik8s.apiserver.openapi.rendered import DocumentCache
+        from minik8s.apiserver.openapi.rendered import DocumentCache  # noqa: PLC0415
 
         return DocumentCache(lambda group: b"" if context.custom is None else context.custom.published(group))
 
     @routes.get("/openapi/v3")
     async def get_v3_index() -> Response:
-        from minik8s.apiserver.openapi import documents
+        from minik8s.apiserver.openapi import documents  # noqa: PLC0415
 
         index = documents.v3_index()
         index["paths"] |= context.aggregation.schemas()
@@ -40,7 +40,7 @@ def router(context: Context) -> APIRouter:
 
     @routes.get("/openapi/v3/{group_version:path}")
     async def get_v3(request: Request) -> Response:
-        from minik8s.apiserver.openapi import documents
+        from minik8s.apiserver.openapi import documents  # noqa: PLC0415
 
         group_version = request.path_params["group_version"]
         if group_version not in documents.document_names():
@@ -52,7 +52,7 @@ def router(context: Context) -> APIRouter:
 
     @routes.get("/openapi/v2")
     async def get_v2(request: Request) -> Response:
-        from minik8s.apiserver.openapi.rendered import V2, V2_PROTOBUF
+        from minik8s.apiserver.openapi.rendered import V2, V2_PROTOBUF  # noqa: PLC0415
 
         preferred = request.headers.get("accept", "").split(",")[0].strip()
         protobuf = preferred == v2_protobuf.MEDIA_TYPE

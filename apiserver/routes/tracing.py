@@ -51,8 +51,8 @@ class LazyTracing:
 
     def _load(self) -> "TracingApi":
         if self._api is None:
-            from minik8s.apiserver.tracing.api import TracingApi
-            from minik8s.apiserver.tracing.tracer import Tracer
+            from minik8s.apiserver.tracing.api import TracingApi  # noqa: PLC0415
+            from minik8s.apiserver.tracing.tracer import Tracer  # noqa: PLC0415
 
             self._api = TracingApi(self._context, Tracer(self._context, self._on_switch))
         return self._api

@@ -86,7 +86,7 @@ class Codec:
 
     def _load(self, value: bytes) -> Object:
         if value.startswith(_PROTOBUF):
-            from minik8s.apiserver.protobuf import decode_body
+            from minik8s.apiserver.protobuf import decode_body  # noqa: PLC0415
 
             with uninterrupted():
                 return self._normalized(decode_body(value))

@@ -44,7 +44,7 @@ async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
     """Send a request with an ``httpx.AsyncClient`` and return the body. Raises WebhookError unless it is a 2xx of at
     most ``MAX_RESPONSE_BYTES`` bytes.
     """
-    import httpx
+    import httpx  # noqa: PLC0415
 
     try:
         async with client.stream(method, url, **kwargs) as response:
@@ -70,7 +70,7 @@ class GenericWebhook:
     """
 
     def __init__(self, flag: str, path: str, *, backoff: float | None = None) -> None:
-        import httpx
+        import httpx  # noqa: PLC0415
 
         self._backoff = _BACKOFF if backoff is None else Backoff(backoff, factor=1.5, jitter=0.2)
         try:

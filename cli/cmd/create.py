@@ -63,8 +63,8 @@ async def create_from_files(session: Session, options: CreateOptions) -> int:
 
 async def _edited(session: Session, options: CreateOptions, items: list[builder.Info]) -> list[builder.Info]:
     """Open the manifests in the user's editor, and return the edited ones; none if nothing was changed."""
-    from minik8s.cli.cmd.edit import check_flags
-    from minik8s.cli.util.editor import launch_editor
+    from minik8s.cli.cmd.edit import check_flags  # noqa: PLC0415
+    from minik8s.cli.util.editor import launch_editor  # noqa: PLC0415
 
     check_flags(options)
     text = "---\n".join(printing.dump_yaml(item.obj) for item in items)

@@ -220,7 +220,7 @@ def _messages(names_by_reason: dict[str, list[str]]) -> list[str]:
 
 @concurrent
 async def _evict_all(session: Session, options: DrainOptions, pods: list[Object], say: _Print) -> None:
-    import asyncio
+    import asyncio  # noqa: PLC0415
 
     evictions = [asyncio.create_task(_evict(session, options, pod, say)) for pod in pods]
     try:

@@ -68,7 +68,7 @@ class GetOptions(
 async def get(session: Session, options: GetOptions) -> int:
     """Print or watch the selected objects, as tables unless ``-o`` names another format."""
     if options.raw:
-        from minik8s.cli.resource.watching import until_request_timeout
+        from minik8s.cli.resource.watching import until_request_timeout  # noqa: PLC0415
 
         is_endless = re.search(r"[?&](watch|follow)=(true|1)\b", options.raw)
         if is_endless:
@@ -220,7 +220,7 @@ async def _print_tables(
 
 def _sort(rows: list[Any], expression: str, object_of: Any) -> None:
     """Sort rows in place by the value of a JSONPath expression in each row's object."""
-    from minik8s.cli.printers.sorting import order
+    from minik8s.cli.printers.sorting import order  # noqa: PLC0415
 
     try:
         path = JSONPath.relaxed(expression)
@@ -269,7 +269,7 @@ def _names_one_object(options: GetOptions) -> bool:
 
 async def _watch(session: Session, options: GetOptions, types: list[ApiResource], named: list[builder.Info]) -> int:
     """Print one object or all of one type, and then each change until the watch ends."""
-    from minik8s.cli.resource.watching import until_request_timeout
+    from minik8s.cli.resource.watching import until_request_timeout  # noqa: PLC0415
 
     printing.check_format(options)
     if len(types) + len(named) != 1:

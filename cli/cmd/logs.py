@@ -129,7 +129,7 @@ def _containers(pod: Object, options: LogsOptions) -> list[str]:
 
 @concurrent
 async def _follow(session: Session, options: LogsOptions, sources: list[tuple[Object, str]]) -> None:
-    import asyncio
+    import asyncio  # noqa: PLC0415
 
     await asyncio.gather(*(_print(session, options, pod, name) for pod, name in sources))
 

@@ -25,7 +25,7 @@ def exec_plugin(arguments: list[str], prefix: str = "kubectl") -> None:
     words = list(takewhile(lambda word: not word.startswith("-") and "/" not in word, arguments))
     for length in range(len(words), 0, -1):
         if plugin := shutil.which("-".join([prefix, *(word.replace("-", "_") for word in words[:length])])):
-            from minik8s.cli.util.environment import environment
+            from minik8s.cli.util.environment import environment  # noqa: PLC0415
 
             sys.stdout.flush()
             os.execve(plugin, [plugin, *arguments[length:]], environment(GlobalOptions()))

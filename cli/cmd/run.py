@@ -177,7 +177,7 @@ def _service_of_run(options: RunOptions, name: str) -> Object:
 
 async def _attach(session: Session, options: RunOptions, name: str) -> int:
     """Attach to the new pod. Return its exit code, or 0 if it will be restarted or its stdin stays open."""
-    from minik8s.cli.cmd.exec import attach_or_log
+    from minik8s.cli.cmd.exec import attach_or_log  # noqa: PLC0415
 
     pod = await wait_for_phase(session, name, ("Running", "Succeeded", "Failed"), options.pod_running_timeout)
     if not options.quiet and pod["status"]["phase"] == "Running":

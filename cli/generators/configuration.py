@@ -150,7 +150,7 @@ def tls_secret(options: CreateSecretTlsOptions) -> Object:
     if not (options.cert and options.key):
         raise CliError("key and cert must be specified")
     data = {"tls.crt": _read(options.cert), "tls.key": _read(options.key)}
-    from minik8s.cli.generators.keypair import check_key_pair
+    from minik8s.cli.generators.keypair import check_key_pair  # noqa: PLC0415
 
     check_key_pair(data["tls.crt"], data["tls.key"])
     return _secret(options, "kubernetes.io/tls", data)

@@ -19,7 +19,7 @@ def apply_overrides(options: OverrideFlags, manifest: Object) -> Object:
     """Return the manifest with ``--overrides`` applied as a patch of ``--override-type``."""
     if not options.overrides:
         return manifest
-    from minik8s.cli.resource import patching  # loads the schemas
+    from minik8s.cli.resource import patching  # noqa: PLC0415 - loads the schemas
 
     if options.override_type not in patching.TYPES:
         raise CliError(f"invalid override type: {options.override_type}")

@@ -58,7 +58,8 @@ class CreateClusterOptions(NameFlags, KubeconfigFlags):
 
 
 def create_cluster(options: CreateClusterOptions, registry: str = "") -> list[str]:
-    from minik8s.cluster.operations.lifecycle.kind import KindCluster  # only this command needs pydantic
+    # Only this command needs pydantic.
+    from minik8s.cluster.operations.lifecycle.kind import KindCluster  # noqa: PLC0415
 
     cluster = KindCluster(options.config, _name(options, default=""), options.image, os.environ.get(PINNED, ""))
     if cluster.manifests:
@@ -198,7 +199,7 @@ def build_node_image(options: BuildOptions) -> list[str]:
             "minik8s's nodes are not containers, so it builds no image from a source tree, an archive or a CI build: "
             "name a release, such as v1.34.3, or run your own binaries with mk8s up --upstream"
         )
-    from minik8s.cluster.operations.lifecycle.kind import name_image
+    from minik8s.cluster.operations.lifecycle.kind import name_image  # noqa: PLC0415
 
     release = f"v{source.removeprefix('v')}"
     name_image(options.image, release)

@@ -39,12 +39,12 @@ def apply_arguments(paths: list[str]) -> list[list[str]]:
 
 def build(folder: str) -> list[Object]:
     """Build a kustomization and return its objects in the order in which kubectl applies them. Raises CliError."""
-    from minik8s.cli.kustomize import external
+    from minik8s.cli.kustomize import external  # noqa: PLC0415
 
     check_exists(folder)
     if program := external.find():
         return program.objects(folder)
-    from minik8s.cli.kustomize import builder
+    from minik8s.cli.kustomize import builder  # noqa: PLC0415
 
     return builder.build(folder)
 

@@ -190,7 +190,7 @@ def with_id(resources: list[Resource], wanted: ResourceId) -> list[Resource]:
 
 def regex(pattern: str) -> Callable[[str], object]:
     """Compile a Go regular expression into a function that searches a string for it."""
-    import re2
+    import re2  # noqa: PLC0415
 
     options = re2.Options()
     options.log_errors = False

@@ -120,7 +120,7 @@ def _leave(home: Home, *, purge: bool, grace_period: float | None) -> bool:
     is_joined = isinstance(spec.role, Joined)
     if not is_joined and not (purge and may_have_peers):
         return False
-    from minik8s.cli.local import leaving  # a cluster of one machine does not need this import
+    from minik8s.cli.local import leaving  # noqa: PLC0415 - a cluster of one machine does not need this import
 
     return leaving.leave(home, spec, grace_period)
 

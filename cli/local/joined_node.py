@@ -22,7 +22,7 @@ def has_joined(home: Home) -> bool:
 
 def resume(home: Home, progress: Progress, timeout: float, *, boot: bool, dry_run: bool = False) -> int:
     """Start the joined node's processes that are not running. With ``boot``, also start them at every system boot."""
-    from minik8s.cluster.operations.lifecycle import up as starting
+    from minik8s.cluster.operations.lifecycle import up as starting  # noqa: PLC0415
 
     starting.up(starting.UpOptions(home.name, timeout=timeout, dry_run=dry_run), progress)
     overlaps.report(Spec.load(home), progress)

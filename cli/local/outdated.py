@@ -155,7 +155,7 @@ async def _restart(client: Client, workload: Workload, now: str) -> None:
 
 async def _await_rollout(client: Client, workload: Workload, restarted_at: str) -> None:
     """Wait until a rollout is complete. Raises CliError if it is late, or one of its new pods is stuck."""
-    from minik8s.cli.cmd import rollout
+    from minik8s.cli.cmd import rollout  # noqa: PLC0415
 
     for _ in wait.attempts(_ROLLOUT_SECONDS, _POLL_SECONDS):
         obj = await _api(client, workload).get(workload.name, workload.namespace)

@@ -61,7 +61,7 @@ def up(options: UpFlags) -> int:
     except BrokenPipeError:
         raise
     except Exception as error:
-        from minik8s.cli.local import apparmor
+        from minik8s.cli.local import apparmor  # noqa: PLC0415
 
         apparmor.offer_profile(error)
         return report(error)
@@ -101,7 +101,8 @@ def _up(options: UpFlags) -> int:
     progress = Progress()
     file = up_config.read(options)
     if (home := Home(options.name)).exists():
-        from minik8s.cluster.operations.lifecycle import booting  # a new cluster does not need this import
+        # A new cluster does not need this import.
+        from minik8s.cluster.operations.lifecycle import booting  # noqa: PLC0415
 
         if not options.dry_run:
             _note_changed_environment(home, progress)
@@ -153,13 +154,14 @@ def deadline_of(options: ClusterFlags) -> float | None:
 
 def apply_and_wait(options: ClusterFlags, result: Result, progress: Progress, deadline: float | None) -> int:
     """Apply the manifests of ``-f``, wait for their workloads unless ``--no-wait``, and return the exit code."""
-    from minik8s.cli.kustomize import apply_arguments
+    from minik8s.cli.kustomize import apply_arguments  # noqa: PLC0415
 
     for words in apply_arguments(options.filename):
         if code := run("apply", [*words, "--kubeconfig", str(result.home.own_kubeconfig)], uses_kuberc=False):
             return code
     if not options.no_wait:
-        from minik8s.cli.local import readiness  # it brings the diagnosis, which loads while the pods start
+        # It brings the diagnosis, which loads while the pods start.
+        from minik8s.cli.local import readiness  # noqa: PLC0415
 
         timeout = None if deadline is None else max(1.0, round(deadline - time.monotonic()))
         return readiness.wait_and_show(options.filename, result, progress, timeout)

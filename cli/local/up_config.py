@@ -29,7 +29,7 @@ def read(options: ClusterFlags) -> ClusterConfigFile | None:
         boot.possible()
     configured = None
     if options.config is not None:
-        from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
+        from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile  # noqa: PLC0415
 
         configured = ClusterConfigFile(options.config, upstream(options), options.kubernetes_version)
         if options.name is None and configured.name:

@@ -36,7 +36,7 @@ def dump_yaml(value: Any, *, fold: bool = False) -> str:
     """Serialize to YAML as kubectl does, with sorted keys and multi-line strings as blocks. ``fold`` also breaks long
     lines as it does, which is for output rather than for editing.
     """
-    from minik8s.util.formats.yamlwriter import dump
+    from minik8s.util.formats.yamlwriter import dump  # noqa: PLC0415
 
     return dump(value, width=80) if fold else dump(value)
 
@@ -211,7 +211,7 @@ def _json_path(kind: str, template: str) -> _Renderer:
 
 
 def _go_template(template: str) -> _Renderer:
-    from minik8s.cli.printers import gofunctions, gotemplate
+    from minik8s.cli.printers import gofunctions, gotemplate  # noqa: PLC0415
 
     try:
         parsed = gotemplate.Template(template)
@@ -271,7 +271,7 @@ def _column_file(path: str) -> list[tuple[str, str]]:
 
 
 def _custom_columns(spec: list[tuple[str, str]], objects: list[Object], headers: bool) -> None:
-    from minik8s.cli.printers.gofunctions import shown
+    from minik8s.cli.printers.gofunctions import shown  # noqa: PLC0415
 
     cells = []
     for name, expression in spec:

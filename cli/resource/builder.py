@@ -320,7 +320,7 @@ def filter_by_labels(items: list[Info], selector: str) -> list[Info]:
     """Filter already loaded objects by a label selector."""
     if not selector:
         return items
-    from minik8s.apimachinery.selectors import parse_labels
+    from minik8s.apimachinery.selectors import parse_labels  # noqa: PLC0415
 
     try:
         wanted = parse_labels(selector)

@@ -62,7 +62,7 @@ def named(options: GlobalOptions) -> list[tuple[str, Object]]:
             raise CliError("only one of -f or -k can be specified")
         if flags.recursive and "recursive" in options.given:
             raise CliError("the -k flag can't be used with -f or -R")
-        from minik8s.cli.kustomize import build
+        from minik8s.cli.kustomize import build  # noqa: PLC0415
 
         return [(folder, manifest) for manifest in build(folder)]
     return [entry for path in filenames for entry in _in_path(path, flags.recursive)]
@@ -70,7 +70,7 @@ def named(options: GlobalOptions) -> list[tuple[str, Object]]:
 
 def read(paths: list[str]) -> list[Object]:
     """Read the objects in files, directories and URLs. A directory that holds a kustomization is built."""
-    from minik8s.cli.kustomize import build, is_kustomization
+    from minik8s.cli.kustomize import build, is_kustomization  # noqa: PLC0415
 
     objects: list[Object] = []
     for path in paths:
@@ -155,9 +155,9 @@ def format_yaml_error(error: Any) -> str:
 
 
 def _download(url: str) -> bytes:
-    import httpx
+    import httpx  # noqa: PLC0415
 
-    from minik8s.net import egress
+    from minik8s.net import egress  # noqa: PLC0415
 
     try:
         with egress.client(follow_redirects=True) as web, web.stream("GET", url) as response:
@@ -180,8 +180,8 @@ def _standard_input(stream: BinaryIO) -> bytes:
 
 def _texts(path: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of each file that a ``-f`` value stands for."""
-    from glob import glob
-    from pathlib import Path
+    from glob import glob  # noqa: PLC0415
+    from pathlib import Path  # noqa: PLC0415
 
     if path == "-":
         yield "STDIN", _standard_input(sys.stdin.buffer)

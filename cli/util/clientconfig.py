@@ -75,7 +75,7 @@ def _may_exec(options: GlobalOptions, program: str) -> bool:
     if options.token or options.username or options.client_certificate:
         return False
     if options.preference:
-        from minik8s.cli.util.kuberc import check_credential_plugin
+        from minik8s.cli.util.kuberc import check_credential_plugin  # noqa: PLC0415
 
         check_credential_plugin(options.preference, program)
     return True
@@ -119,7 +119,7 @@ class VerboseClient(Client):
     verbosity = REQUEST_LOG_LEVEL
 
     async def request(self, method: str, path: str, **kwargs: Any) -> Response:
-        from http import HTTPStatus
+        from http import HTTPStatus  # noqa: PLC0415
 
         request = self._describe(method, path, kwargs.get("params"))
         if self.verbosity > REQUEST_LOG_LEVEL:

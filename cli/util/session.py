@@ -140,7 +140,7 @@ def concurrent(
     async def run(session: Session, /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
         if session.concurrent:
             return await part(session, *args, **kwargs)
-        import asyncio
+        import asyncio  # noqa: PLC0415
 
         async def on_loop() -> _T:
             inner = Session(session.options, concurrent=True)
@@ -168,7 +168,7 @@ async def with_timeout(
 
 @concurrent
 async def _run_with_timeout(session: Session, seconds: float, part: Any, *args: Any) -> Any:
-    import asyncio
+    import asyncio  # noqa: PLC0415
 
     async with asyncio.timeout(seconds):
         return await part(session, *args)
@@ -255,7 +255,7 @@ def format_error(error: Exception, options: GlobalOptions) -> str:
 
 
 def _clock_problem(error: ApiError | TransportError, config: Config) -> str:
-    from minik8s.cluster.certs import validity
+    from minik8s.cluster.certs import validity  # noqa: PLC0415
 
     return validity.of_connection(error, config.ca, config.cert)
 

@@ -31,7 +31,7 @@ def should_delete(request: Object, now: float) -> bool:
 
 
 def _has_expired(certificate: bytes, now: float) -> bool:
-    from cryptography import x509  # costs 10 MB, and most clusters see no request
+    from cryptography import x509  # noqa: PLC0415 - costs 10 MB, and most clusters see no request
 
     try:
         not_after = x509.load_pem_x509_certificates(certificate)[0].not_valid_after_utc

@@ -35,7 +35,7 @@ class ConversionError(Exception):
 
 def export(state: Path, to: Path) -> None:
     """Convert an LMDB state file to etcd's bbolt format. Safe to run in a thread, since it only reads that file."""
-    import lmdb
+    import lmdb  # noqa: PLC0415
 
     with lmdb.open(str(state), subdir=False, readonly=True, lock=False, max_dbs=4) as env:
         log, lease, meta = (env.open_db(name, create=False) for name in (b"log", b"lease", b"meta"))

@@ -23,7 +23,7 @@ _VERSION_CHECK = re.compile(
 
 
 def main() -> int:
-    from grpc_tools import protoc  # a development dependency
+    from grpc_tools import protoc  # noqa: PLC0415 - a development dependency
 
     checkout.link()
     sources = sorted(str(p.relative_to(ROOT)) for folder in FOLDERS for p in folder.glob("*.proto"))

@@ -285,7 +285,7 @@ class Api:
         return methods
 
     def _timed(self, run: Callable[..., Any], data: bytes, caller: Caller) -> Awaitable[bytes]:
-        from minik8s.etcd_raft.server.timeline import timed  # only traced requests need it
+        from minik8s.etcd_raft.server.timeline import timed  # noqa: PLC0415 - only traced requests need it
 
         return timed(self.member.node, run(data, caller))
 

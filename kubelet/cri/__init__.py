@@ -50,13 +50,13 @@ def connect(
     container's log. ``cni`` selects CNI plugins instead of the built-in pod network.
     """
     if endpoint in ("native", "native://"):
-        from minik8s.kubelet.cri.native.runtime import open_native
+        from minik8s.kubelet.cri.native.runtime import open_native  # noqa: PLC0415
 
         return open_native(
             root_dir=root_dir, pod_cidr=pod_cidr, image_dir=image_dir, hide=hide, log_limits=log_limits, cni=cni
         )
     if is_docker(endpoint):
-        from minik8s.kubelet.cri.docker.factory import open_docker
+        from minik8s.kubelet.cri.docker.factory import open_docker  # noqa: PLC0415
 
         return open_docker(
             endpoint,
@@ -71,7 +71,7 @@ def connect(
     if cni is not None:
         raise ValueError("--cni-conf-dir: a CRI runtime calls the CNI plugins itself, with its own configuration")
     if endpoint.startswith("unix:///"):
-        from minik8s.kubelet.cri.remote.factory import open_remote
+        from minik8s.kubelet.cri.remote.factory import open_remote  # noqa: PLC0415
 
         return open_remote(endpoint, root_dir=root_dir, pod_cidr=pod_cidr, log_limits=log_limits, hide=hide)
     raise ValueError(

@@ -102,7 +102,7 @@ class StaticPods:
         """
         pods_by_key: dict[str, v1.Pod] = {}
         for origin, text in texts.items():
-            from minik8s.kubelet.manifests import manifest  # loads the API schemas, so only on demand
+            from minik8s.kubelet.manifests import manifest  # noqa: PLC0415 - loads the API schemas, so only on demand
 
             try:
                 pods = manifest.pods_of(text, source, origin, self._options.node_name, now_rfc3339())
@@ -159,7 +159,7 @@ class StaticPods:
                 watcher.close()
 
     async def _follow_url(self) -> None:
-        from minik8s.kubelet.manifests import urlsource
+        from minik8s.kubelet.manifests import urlsource  # noqa: PLC0415
 
         url = self._options.manifest_url
         previous = b""

@@ -9,6 +9,6 @@ from minik8s.kubelet.network.pods import PodNetwork
 def network(state_dir: Path, plugins: Plugins | None) -> Network:
     if plugins is None:
         return PodNetwork(state_dir)
-    from minik8s.kubelet.network.cni.network import CNINetwork
+    from minik8s.kubelet.network.cni.network import CNINetwork  # noqa: PLC0415
 
     return CNINetwork(state_dir, plugins)

@@ -62,7 +62,8 @@ class PluginManager:
 
     async def _register(self, socket: Path, identity: object) -> bool:
         """Hand the plugin at ``socket`` to its type's handler and notify it. Return whether it is registered."""
-        from minik8s.kubelet.plugins.client import RegistrationClient  # import grpc only on nodes that have a plugin
+        # Import grpc only on nodes that have a plugin.
+        from minik8s.kubelet.plugins.client import RegistrationClient  # noqa: PLC0415
 
         plugin = RegistrationClient(socket)
         try:

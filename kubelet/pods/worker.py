@@ -236,7 +236,7 @@ class PodWorker:
         self._on_gone(self)
 
     def _trace_milestones(self, span: "tracehooks.OpenSpan") -> None:
-        from minik8s.kubelet.pods.milestones import Milestones  # loaded only while tracing
+        from minik8s.kubelet.pods.milestones import Milestones  # noqa: PLC0415 - loaded only while tracing
 
         self._milestones = self._milestones or Milestones(self.pod)
         self._milestones.follow(span)

@@ -136,7 +136,7 @@ async def exec_command(runtime: RuntimeService, container_id: str, command: list
 
 async def grpc_health(action: ReadOnlyObject, pod_ip: str, timeout: float) -> ProbeResult:
     # grpc is large and starts threads, so import it only for such a probe.
-    from minik8s.kubelet.probes.grpchealth import check
+    from minik8s.kubelet.probes.grpchealth import check  # noqa: PLC0415
 
     host = f"[{pod_ip}]" if ":" in pod_ip else pod_ip
     serving, message = await check(f"{host}:{action['port']}", action.get("service") or "", timeout)

@@ -45,7 +45,7 @@ def semantic_equal(a: Any, b: Any, type_name: str, path: str = "") -> bool:
 @cache
 def _field_at(type_name: str, path: str) -> "Field":
     # Imported late, so that a process which only meets identical values never loads the schemas.
-    from minik8s.apimachinery.schema.definitions import Field, definition
+    from minik8s.apimachinery.schema.definitions import Field, definition  # noqa: PLC0415
 
     name = type_name if type_name.startswith("io.k8s.") else f"io.k8s.api.{type_name}"
     field = Field("", definition(name))

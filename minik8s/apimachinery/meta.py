@@ -90,7 +90,7 @@ def parse_time(text: str) -> float:
 
 def new_uid() -> str:
     """Return a random (version 4) UUID."""
-    import uuid  # most commands never get here
+    import uuid  # noqa: PLC0415 - most commands never get here
 
     return str(uuid.UUID(bytes=current_world().urandom(16), version=4))
 

@@ -42,7 +42,7 @@ def matcher(pattern: str) -> Callable[[str], bool]:
     """Compile a pattern into a function that reports whether a string contains a match. Raises PatternError."""
     if missing := optional.missing("re2"):
         raise PatternError(missing)
-    import re2  # imported lazily: 3 MB, and most schemas have no pattern
+    import re2  # noqa: PLC0415 - 3 MB, and most schemas have no pattern
 
     options = re2.Options()
     options.log_errors = False

@@ -44,7 +44,7 @@ async def _provider(options: Options) -> AsyncIterator[Provider]:
             needs_node_ports=options.needs_node_ports,
         )
         return
-    from minik8s.cloud.docker import DockerCloud  # needs the docker package
+    from minik8s.cloud.docker import DockerCloud  # noqa: PLC0415 - needs the docker package
 
     provider = await DockerCloud.connect(options.load_balancer_pool, options.node_network)
     try:
@@ -76,7 +76,7 @@ async def _run(options: Options, provider: Provider) -> int:
             if options.manage_nodes:
                 loops.append(CloudNodeController(client, informers, provider).run)
             if options.cloud_provider == "docker":
-                from minik8s.cloud import docker, published
+                from minik8s.cloud import docker, published  # noqa: PLC0415
 
                 assert isinstance(provider, docker.DockerCloud)
                 loops.append(published.PortPublisher(client, informers, provider, services).run)

@@ -50,19 +50,19 @@ def main(argv: list[str] | None = None) -> int:
     options = parser.parse_args(argv)
     # Five of these commands run during a start, so each imports only its own module.
     if options.command == "node":
-        from minik8s.cluster.providers.compose import node
+        from minik8s.cluster.providers.compose import node  # noqa: PLC0415
 
         node.run(options)
     elif options.command == "reap":
-        from minik8s.cluster.providers.compose import reaper
+        from minik8s.cluster.providers.compose import reaper  # noqa: PLC0415
 
         reaper.run(options)
     elif options.command == "wait":
-        from minik8s.cluster.providers.compose import readiness
+        from minik8s.cluster.providers.compose import readiness  # noqa: PLC0415
 
         readiness.run(options)
     else:
-        from minik8s.cluster.providers.compose import admin
+        from minik8s.cluster.providers.compose import admin  # noqa: PLC0415
 
         return admin.run(options)
     return 0

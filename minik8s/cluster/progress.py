@@ -71,7 +71,7 @@ class Progress:
     @contextlib.asynccontextmanager
     async def spinning(self, what: str) -> AsyncIterator[None]:
         """Show a spinner with the text ``what`` while the block runs, if the output is a terminal."""
-        import asyncio  # imported lazily: commands that never wait start faster
+        import asyncio  # noqa: PLC0415 - commands that never wait start faster
 
         loop = asyncio.get_running_loop()
         timer: asyncio.Handle | None = None

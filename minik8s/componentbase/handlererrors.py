@@ -32,6 +32,6 @@ def samples() -> dict[tuple[str, ...], float]:
 
 
 def _counter(world: World) -> "Counter":
-    from prometheus_client import Counter  # a process without errors may never need it
+    from prometheus_client import Counter  # noqa: PLC0415 - a process without errors may never need it
 
     return Counter(METRIC, HELP, LABELS, registry=world.metrics_registry)

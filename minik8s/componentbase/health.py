@@ -102,7 +102,7 @@ class HealthServer:
             return code, text, TEXT
         if path == "/metrics" and self._metrics:
             # Imported on the first scrape: most processes of a short-lived cluster are never scraped.
-            from prometheus_client import generate_latest
+            from prometheus_client import generate_latest  # noqa: PLC0415
 
             return 200, generate_latest(current_world().metrics_registry).decode() + self.constant_metrics, MEDIA_TYPE
         if path == "/metrics/slis" and self._metrics:

@@ -25,7 +25,7 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
     such as a port in use, is logged in one line and gives 1. Otherwise the code is the result of ``work``, or 0 for
     None. A process whose loop is blocked, or that does not finish stopping, exits with 1 (:mod:`.liveness`).
     """
-    import uvloop  # a command that only imports a component's module does not load it
+    import uvloop  # noqa: PLC0415 - a command that only imports a component's module does not load it
 
     debugging.set_up()  # lets an editor's debugger attach, if that was asked for
     if not system.LINUX:

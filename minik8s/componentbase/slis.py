@@ -20,7 +20,7 @@ class HealthMetrics:
     def render(self) -> str:
         """Return the text of a scrape."""
         # Imported on the first scrape: most processes of a short-lived cluster are never scraped.
-        import prometheus_client as prometheus
+        import prometheus_client as prometheus  # noqa: PLC0415
 
         registry = prometheus.CollectorRegistry()
         latest = prometheus.Gauge(

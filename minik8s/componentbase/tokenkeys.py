@@ -25,7 +25,7 @@ class Keys:
 
     def by_id(self) -> "dict[str, Key]":
         if self._keys is None:
-            from minik8s.componentbase import tokenkey
+            from minik8s.componentbase import tokenkey  # noqa: PLC0415
 
             self._keys = {}
             for path in self._files:
@@ -40,7 +40,7 @@ class Keys:
 
     def claims(self, token: str) -> Claims | None:
         """Return a token's claims if any of the keys signed it, else None."""
-        from minik8s.componentbase import tokenkey
+        from minik8s.componentbase import tokenkey  # noqa: PLC0415
 
         if (header := tokenkey.header(token)) is None:
             return None

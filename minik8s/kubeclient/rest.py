@@ -154,9 +154,9 @@ class Client:
 
     async def wait_ready(self, *, interval: float = 0.05) -> None:
         """Poll ``/readyz`` until the API server is ready. A 4xx response, such as 401 or 403, counts as ready."""
-        import logging  # short commands never wait
+        import logging  # noqa: PLC0415 - short commands never wait
 
-        from minik8s.util.retrylog import RetryLog
+        from minik8s.util.retrylog import RetryLog  # noqa: PLC0415
 
         retries = RetryLog(logging.getLogger(__name__), self.config.server)
         while True:
@@ -275,7 +275,7 @@ class Client:
         read_timeout: float | None = None,
     ) -> AsyncIterator[WatchEvent[Any]]:
         """Yield the events of a watch until the server ends the stream."""
-        import orjson  # it shares the keys of all events, which keeps an informer's cache small
+        import orjson  # noqa: PLC0415 - it shares the keys of all events, which keeps an informer's cache small
 
         tail = b""
         async for chunk in self.stream(path, params=params, headers=headers, read_timeout=read_timeout):
@@ -289,7 +289,7 @@ class Client:
                 if "traceparent" not in event:
                     yield WatchEvent(event["type"], event["object"])
                     continue
-                from minik8s.kubeclient.tracing import watch_event_span  # loaded only while tracing
+                from minik8s.kubeclient.tracing import watch_event_span  # noqa: PLC0415 - loaded only while tracing
 
                 with watch_event_span(self, event):  # the caller handles the event during the yield
                     yield WatchEvent(event["type"], event["object"])
@@ -496,9 +496,10 @@ def _transport(blocking: bool, http2: bool) -> Callable[..., Transport]:
     if blocking:
         return BlockingClient
     if http2:
-        from minik8s.kubeclient.transport.http2 import Http2Client
+        from minik8s.kubeclient.transport.http2 import Http2Client  # noqa: PLC0415
 
         return Http2Client
-    from minik8s.kubeclient.transport.http import HttpClient  # loads asyncio, which short commands do without
+    # Loads asyncio, which short commands do without.
+    from minik8s.kubeclient.transport.http import HttpClient  # noqa: PLC0415
 
     return HttpClient

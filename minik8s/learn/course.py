@@ -220,7 +220,7 @@ class Course:
 
     def resume(self) -> None:
         """Have the existing cluster run, on the installed code, with all that is in it."""
-        from minik8s.cluster.operations.lifecycle.upgrade import upgrade
+        from minik8s.cluster.operations.lifecycle.upgrade import upgrade  # noqa: PLC0415
 
         try:
             if not self.is_running:
@@ -261,7 +261,7 @@ class Course:
 
     def lab(self) -> "Lab":
         """Connect to the running cluster."""
-        from minik8s.learn.lab import Lab  # slow, and the list and the hints do not need it
+        from minik8s.learn.lab import Lab  # noqa: PLC0415 - slow, and the list and the hints do not need it
 
         return Lab(self.home, self.environment)
 

@@ -22,7 +22,7 @@ def escape_non_ascii(target: bytes) -> bytes:
 
 def encode_response_head(status: int, headers: Headers = ()) -> bytes:
     """Return the status line, the headers and the blank line after them."""
-    from http import HTTPStatus  # short commands do without it
+    from http import HTTPStatus  # noqa: PLC0415 - short commands do without it
 
     return f"HTTP/1.1 {status:d} {HTTPStatus(status).phrase}\r\n{_header_lines(headers)}\r\n".encode("latin-1")
 

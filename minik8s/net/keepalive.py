@@ -42,7 +42,7 @@ def guard_stream(reader: "asyncio.StreamReader", writer: "asyncio.StreamWriter")
 
     ``TCP_USER_TIMEOUT`` would end such a connection although its peer is alive, so a timer looks at it instead.
     """
-    import asyncio  # short commands use this module without it
+    import asyncio  # noqa: PLC0415 - short commands use this module without it
 
     sock = writer.get_extra_info("socket")
     if sock is None:

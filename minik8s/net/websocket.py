@@ -30,7 +30,7 @@ class WebSocketError(Exception):
 
 def handshake(key: str, protocol: str) -> bytes:
     """Return the 101 response that accepts an upgrade with this ``Sec-WebSocket-Key`` and subprotocol."""
-    from wsproto.utilities import generate_accept_token
+    from wsproto.utilities import generate_accept_token  # noqa: PLC0415
 
     accept = generate_accept_token(key.encode()).decode()
     headers = {"Upgrade": "websocket", "Connection": "Upgrade", "Sec-WebSocket-Accept": accept}
@@ -43,7 +43,7 @@ class WebSocket:
     """A WebSocket connection after its handshake. ``most`` limits the size of a client's message, in bytes."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, most: int = _MAX_MESSAGE) -> None:
-        from wsproto.frame_protocol import FrameProtocol
+        from wsproto.frame_protocol import FrameProtocol  # noqa: PLC0415
 
         self._reader = reader
         self._writer = writer
@@ -85,7 +85,7 @@ class WebSocket:
 
     def _pop_frame(self, size: int) -> "Frame":
         """Have wsproto validate and decode the frame that is the buffer's first ``size`` bytes."""
-        from wsproto.frame_protocol import ParseFailed
+        from wsproto.frame_protocol import ParseFailed  # noqa: PLC0415
 
         self._frames.receive_bytes(bytes(self._buffer[:size]))
         del self._buffer[:size]

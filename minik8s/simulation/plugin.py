@@ -45,7 +45,7 @@ def simulated_cluster(request: pytest.FixtureRequest) -> Iterator[SimulatedClust
     """A new cluster for this test alone, in virtual time, with the methods of the ``cluster`` fixture."""
     if TOO_OLD:
         pytest.fail(TOO_OLD, pytrace=False)
-    from minik8s.simulation.start import start_cluster
+    from minik8s.simulation.start import start_cluster  # noqa: PLC0415
 
     marker = request.node.get_closest_marker("simulation")
     arguments = dict(marker.kwargs) if marker else {}

@@ -17,7 +17,7 @@ def start_cluster(config: pytest.Config, arguments: dict[str, Any], selection: l
     """Start a cluster whose violations name the pytest command that runs ``selection`` with its seed."""
     if sys.platform == "win32":
         pytest.fail(USE_WSL, pytrace=False)
-    from minik8s.simulation.cluster import SimulatedCluster
+    from minik8s.simulation.cluster import SimulatedCluster  # noqa: PLC0415
 
     if (seed := config.getoption("--mk8s-seed")) is not None:
         arguments = {**arguments, "seed": seed}

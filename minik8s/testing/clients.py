@@ -24,7 +24,7 @@ def point_at(kubeconfig: str | None) -> None:
 
 def kubernetes(cluster: "Cluster") -> Any:
     """Return a ``kubernetes.client.ApiClient`` for the cluster, to pass to ``CoreV1Api`` and similar classes."""
-    from kubernetes import config
+    from kubernetes import config  # noqa: PLC0415
 
     new: Any = config.new_client_from_config
     return new(config_file=str(cluster.kubeconfig))
@@ -32,21 +32,21 @@ def kubernetes(cluster: "Cluster") -> Any:
 
 def kr8s(cluster: "Cluster") -> Any:
     """Return a ``kr8s.Api`` for the cluster, for use as in ``kr8s.objects.Pod(..., api=kr8s_api)``."""
-    import kr8s
+    import kr8s  # noqa: PLC0415
 
     return kr8s.api(kubeconfig=str(cluster.kubeconfig), namespace=cluster.namespace)
 
 
 def lightkube(cluster: "Cluster") -> Any:
     """Return a ``lightkube.Client`` for the cluster."""
-    from lightkube import Client, KubeConfig
+    from lightkube import Client, KubeConfig  # noqa: PLC0415
 
     return Client(config=KubeConfig.from_file(str(cluster.kubeconfig)), namespace=cluster.namespace)
 
 
 def httpx(cluster: "Cluster") -> Any:
     """Return an authenticated ``httpx.Client`` that takes API paths: ``httpx_client.get("/api/v1/nodes")``."""
-    import httpx
+    import httpx  # noqa: PLC0415
 
     config = cluster.client.config
     if config.server != cluster.url:  # a simulated cluster's own client has an address that exists only inside it

@@ -436,7 +436,7 @@ def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]
             unsupported.refuse([unsupported.Unapplied(_NEEDS_LINUX)])
             options = replace(options, hollow_nodes=1)
         return temporary.start(options, progress), []
-    from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
+    from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile  # noqa: PLC0415
 
     configured = ClusterConfigFile(config, options.upstream, options.kubernetes_version)
     for note in configured.notes:

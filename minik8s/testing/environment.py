@@ -68,7 +68,7 @@ class RunEnvironment:
 
     def _create_home(self) -> Path:
         """Create an empty MK8S_HOME beside those of the temporary clusters, which are created through it."""
-        from minik8s.cluster.operations.lifecycle import temporary
+        from minik8s.cluster.operations.lifecycle import temporary  # noqa: PLC0415
 
         try:
             home = temporary.create_home()

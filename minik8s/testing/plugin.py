@@ -136,8 +136,8 @@ def _start_early(config: pytest.Config, options: Any) -> None:
         raise pytest.UsageError(USE_WSL)
     if getattr(options, "mk8s_simulate", False):
         raise pytest.UsageError(f"--mk8s-simulate cannot go with {_START_EARLY}; pass -o {_START_EARLY}=false")
-    from minik8s.cluster import ClusterError
-    from minik8s.testing.cluster import Cluster
+    from minik8s.cluster import ClusterError  # noqa: PLC0415
+    from minik8s.testing.cluster import Cluster  # noqa: PLC0415
 
     _environment(config).is_for_all_tests = True
     try:
@@ -166,7 +166,7 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
     """Show the seed of the faults, and the versions if one was chosen, at the start of a run."""
     lines = [] if (seed := _seed(config)) is None else [f"minik8s: injecting faults with --mk8s-faults={seed}"]
     if version := config.getoption("--mk8s-kubernetes-version"):
-        from minik8s.apimachinery.release import VERSION
+        from minik8s.apimachinery.release import VERSION  # noqa: PLC0415
 
         lines.append(f"minik8s: the control plane is upstream's {version}; minik8s's nodes are {VERSION}")
     return lines
@@ -235,7 +235,7 @@ def _clusters(request: pytest.FixtureRequest) -> Iterator[Callable[[dict[str, An
         pytest.fail(USE_WSL, pytrace=False)
     if TOO_OLD:
         pytest.fail(TOO_OLD, pytrace=False)
-    from minik8s.testing.cluster import Cluster
+    from minik8s.testing.cluster import Cluster  # noqa: PLC0415
 
     started: dict[str, Cluster] = {}
 
@@ -362,7 +362,7 @@ def _environment(config: pytest.Config) -> RunEnvironment:
     if TOO_OLD:
         pytest.fail(TOO_OLD, pytrace=False)
     if _run_environment not in config.stash:
-        from minik8s.testing.environment import RunEnvironment
+        from minik8s.testing.environment import RunEnvironment  # noqa: PLC0415
 
         config.stash[_run_environment] = RunEnvironment(config.stash.get(_inherited, dict(os.environ)))
         config.add_cleanup(config.stash[_run_environment].close)
@@ -380,7 +380,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     config = session.config
     if sys.platform == "win32" or config.option.collectonly or not any(map(_takes_cluster, session.items)):
         return
-    from minik8s.testing.environment import loaded_server
+    from minik8s.testing.environment import loaded_server  # noqa: PLC0415
 
     is_hidden = _run_environment in config.stash
     _environment(config)
@@ -429,7 +429,7 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
     """Start the faults of a test whose cluster was started for them. They end when its report has been made."""
     cluster = _cluster_of(item)
     if getattr(cluster, "own", None) and cluster.own.spec.config.fault_injection:
-        from minik8s.testing.faultrun import FaultRun
+        from minik8s.testing.faultrun import FaultRun  # noqa: PLC0415
 
         components = item.config.getoption("--mk8s-fault-targets") == "components"
         item.stash[_fault_run] = FaultRun(cluster, item.nodeid, _seed(item.config), components)

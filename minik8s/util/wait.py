@@ -48,7 +48,7 @@ class AsyncAttempts(AsyncIterator[None]):
         sleep: Callable[[float], Awaitable[None]] | None = None,
     ) -> None:
         if sleep is None:
-            import asyncio
+            import asyncio  # noqa: PLC0415
 
             sleep = asyncio.sleep
         self._now = current_world().monotonic
@@ -81,7 +81,7 @@ async def until_async(
     condition: Callable[[], Awaitable[object] | bool], timeout: float | None, interval: float = _INTERVAL
 ) -> bool:
     """Return whether the condition became true in time. The timeout also cancels a condition that is a coroutine."""
-    import asyncio
+    import asyncio  # noqa: PLC0415
 
     try:
         async with asyncio.timeout(timeout) as limit:
@@ -101,7 +101,7 @@ async def within(work: Awaitable[_T], timeout: float | None) -> _T:
 
     Unlike Python 3.11's ``asyncio.wait_for``, this never loses a cancellation that arrives together with the result.
     """
-    import asyncio
+    import asyncio  # noqa: PLC0415
 
     async with asyncio.timeout(timeout):
         return await work
@@ -117,7 +117,7 @@ async def for_event(event: "asyncio.Event", timeout: float | None) -> bool:
 
 async def first(*work: Coroutine[Any, Any, _T]) -> "asyncio.Task[_T]":
     """Run coroutines until one ends, cancel the others, and return its task. In a tie, the earlier argument wins."""
-    import asyncio
+    import asyncio  # noqa: PLC0415
 
     tasks = [asyncio.ensure_future(coroutine) for coroutine in work]
     try:
@@ -133,7 +133,7 @@ async def cancel(*tasks: "asyncio.Future[Any]") -> bool:
     A cancellation can be lost: an exception in a ``finally`` replaces it, and a retry loop catches that exception.
     Such a task is logged, cancelled once more, and left behind.
     """
-    import asyncio
+    import asyncio  # noqa: PLC0415
 
     if not tasks:
         return True

@@ -60,7 +60,7 @@ class World:
     @property
     def metrics_registry(self) -> "CollectorRegistry":
         """The Prometheus registry that this process serves at ``/metrics``."""
-        from prometheus_client import REGISTRY  # short commands serve no metrics
+        from prometheus_client import REGISTRY  # noqa: PLC0415 - short commands serve no metrics
 
         return REGISTRY
 
@@ -76,7 +76,7 @@ class World:
 
     @cached_property
     def random(self) -> "Random":
-        from random import Random  # created on first use, or forked processes would share a seed
+        from random import Random  # noqa: PLC0415 - created on first use, or forked processes would share a seed
 
         return Random()
 
@@ -119,7 +119,7 @@ class World:
         self, host: str, port: int, *, limit: int = 1 << 16, **options: Any
     ) -> "tuple[asyncio.StreamReader, asyncio.StreamWriter]":
         """Open a TCP connection as a reader and writer pair, like ``asyncio.open_connection``."""
-        import asyncio  # short commands use no event loop
+        import asyncio  # noqa: PLC0415 - short commands use no event loop
 
         loop = asyncio.get_running_loop()
         reader = asyncio.StreamReader(limit, loop)
@@ -129,7 +129,7 @@ class World:
 
 
 def _running_loop() -> "asyncio.AbstractEventLoop":
-    import asyncio  # short commands use no event loop
+    import asyncio  # noqa: PLC0415 - short commands use no event loop
 
     return asyncio.get_running_loop()
 

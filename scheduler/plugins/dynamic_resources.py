@@ -57,13 +57,13 @@ class DynamicResources(Plugin):
 
     @cached_property
     def _selector_cache(self) -> "SelectorCache":
-        from minik8s.scheduler.plugins.devices.matching import SelectorCache
+        from minik8s.scheduler.plugins.devices.matching import SelectorCache  # noqa: PLC0415
 
         return SelectorCache()
 
     def _renew_budget(self) -> None:
-        from minik8s.apimachinery.cel import Budget
-        from minik8s.scheduler.plugins.devices.allocator import LIMIT
+        from minik8s.apimachinery.cel import Budget  # noqa: PLC0415
+        from minik8s.scheduler.plugins.devices.allocator import LIMIT  # noqa: PLC0415
 
         self._budget = Budget(LIMIT)
 
@@ -96,7 +96,7 @@ class DynamicResources(Plugin):
         return self._parse_error(pod)
 
     def _parse_error(self, pod: PodInfo) -> str:
-        from minik8s.scheduler.plugins.devices.matching import AllocationError
+        from minik8s.scheduler.plugins.devices.matching import AllocationError  # noqa: PLC0415
 
         try:
             self._allocator(pod)
@@ -114,7 +114,7 @@ class DynamicResources(Plugin):
         """Return an allocator for the pod's unallocated claims, or None if there are none. Raises AllocationError for
         an invalid claim.
         """
-        from minik8s.scheduler.plugins.devices.allocator import Allocator
+        from minik8s.scheduler.plugins.devices.allocator import Allocator  # noqa: PLC0415
 
         unallocated = [claim for claim in self._claims(pod) if resourceclaims.allocation(claim) is None]
         return Allocator(self._devices, self._selector_cache, unallocated, self._budget) if unallocated else None
@@ -122,8 +122,8 @@ class DynamicResources(Plugin):
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         if not pod.spec.get("resourceClaims"):
             return None
-        from minik8s.apimachinery.cel import OutOfBudget
-        from minik8s.scheduler.plugins.devices.matching import AllocationError, InvalidPools
+        from minik8s.apimachinery.cel import OutOfBudget  # noqa: PLC0415
+        from minik8s.scheduler.plugins.devices.matching import AllocationError, InvalidPools  # noqa: PLC0415
 
         allocator = self._allocator(pod)
         selectors = [
@@ -154,8 +154,8 @@ class DynamicResources(Plugin):
         unallocated = [claim for claim in self._claims(pod) if resourceclaims.allocation(claim) is None]
         if not any(request.get("firstAvailable") for claim in unallocated for request in _requests(claim)):
             return None
-        from minik8s.apimachinery.cel import OutOfBudget
-        from minik8s.scheduler.plugins.devices.matching import AllocationError
+        from minik8s.apimachinery.cel import OutOfBudget  # noqa: PLC0415
+        from minik8s.scheduler.plugins.devices.matching import AllocationError  # noqa: PLC0415
 
         allocator = self._allocator(pod)
         assert allocator is not None, "a claim is unallocated"
@@ -180,7 +180,7 @@ class DynamicResources(Plugin):
         """
         if not pod.spec.get("resourceClaims"):
             return None
-        from minik8s.scheduler.plugins.devices.results import allocation
+        from minik8s.scheduler.plugins.devices.results import allocation  # noqa: PLC0415
 
         self._renew_budget()
         allocator = self._allocator(pod)

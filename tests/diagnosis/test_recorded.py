@@ -121,7 +121,7 @@ QUOTED = {
         DeletionByDeviceTaintManager DeletionByPodGC DeletionByTaintManager EvictionByEvictionAPI PreemptionByScheduler
         TerminationByKubelet RestartAllContainersStarted""",
     node_not_ready: "KubeletNotReady NodeStatusNeverUpdated NodeStatusUnknown",
-    bad_when_true: "Conflicted Dangling Denied NonStructuralSchema",
+    bad_when_true: "Conflicted Dangling Denied NodeResizeError NonStructuralSchema",
     bad_when_false: """
         AbleToScale Accepted Available Established KubernetesAPIApprovalPolicyConformant NamesAccepted Programmed Ready
         ResolvedRefs ScalingActive Scheduled""",

@@ -38,7 +38,7 @@ class _Policies(Plugin):
     def _build_source(self, policies: list[Object], bindings: list[Object]) -> "PolicySource[Any] | None":
         if not policies or not bindings:
             return None
-        from minik8s.apiserver.admission.policies.source import PolicySource
+        from minik8s.apiserver.admission.policies.source import PolicySource  # noqa: PLC0415
 
         compiled = partial(self._source.compiled, self._policy_class())
         return PolicySource(self._context, self._namespaces, compiled, policies, bindings) or None
@@ -53,14 +53,14 @@ class MutatingPolicies(_Policies):
     sort = "mutating"
 
     def _policy_class(self) -> Any:
-        from minik8s.apiserver.admission.policies.mutating import MutatingPolicy
+        from minik8s.apiserver.admission.policies.mutating import MutatingPolicy  # noqa: PLC0415
 
         return MutatingPolicy
 
     async def admit(self, attributes: Attributes) -> None:
         policies = await self._source_for(attributes)
         if policies is not None:
-            from minik8s.apiserver.admission.policies.mutating_dispatcher import dispatch
+            from minik8s.apiserver.admission.policies.mutating_dispatcher import dispatch  # noqa: PLC0415
 
             await dispatch(policies, attributes)
 
@@ -70,13 +70,13 @@ class ValidatingPolicies(_Policies):
     sort = "validating"
 
     def _policy_class(self) -> Any:
-        from minik8s.apiserver.admission.policies.validating import ValidatingPolicy
+        from minik8s.apiserver.admission.policies.validating import ValidatingPolicy  # noqa: PLC0415
 
         return ValidatingPolicy
 
     async def validate(self, attributes: Attributes) -> None:
         policies = await self._source_for(attributes)
         if policies is not None:
-            from minik8s.apiserver.admission.policies.validating_dispatcher import validate
+            from minik8s.apiserver.admission.policies.validating_dispatcher import validate  # noqa: PLC0415
 
             await validate(policies, attributes)

@@ -36,7 +36,7 @@ def _conditions(conditions: list[Object]) -> "MatchConditions | None":
     if not conditions:
         return None
     # imported lazily: few webhooks have match conditions
-    from minik8s.apiserver.admission.expressions import MatchConditions, scope_of
+    from minik8s.apiserver.admission.expressions import MatchConditions, scope_of  # noqa: PLC0415
 
     return MatchConditions(conditions, scope_of({}))
 

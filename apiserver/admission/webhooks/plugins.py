@@ -35,7 +35,7 @@ class _Webhooks(Plugin):
     def _build_dispatcher(self, configurations: list[Object]) -> "WebhookDispatcher | None":
         if not configurations:
             return None
-        from minik8s.apiserver.admission.webhooks.dispatcher import WebhookDispatcher
+        from minik8s.apiserver.admission.webhooks.dispatcher import WebhookDispatcher  # noqa: PLC0415
 
         hooks: list[Hook] = []
         for configuration in configurations:  # in the order of their names

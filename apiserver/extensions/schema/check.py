@@ -40,7 +40,7 @@ def check(schema: Object, path: str, *, has_status: bool = False) -> list[FieldE
     errors += limit_errors(validate_keywords(schema, root_path, SchemaContext(root=True)))
     if errors or RULED not in orjson.dumps(schema):
         return errors
-    from minik8s.apiserver.extensions.rules import validate_rules  # loads the type checker
+    from minik8s.apiserver.extensions.rules import validate_rules  # noqa: PLC0415 - loads the type checker
 
     return limit_errors(validate_rules(schema, path))
 

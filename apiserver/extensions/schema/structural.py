@@ -63,7 +63,7 @@ class Structural:
         """The validator of the schema's CEL rules, or None if it has none."""
         if not self._has_rules:
             return None
-        from minik8s.apiserver.extensions.rules import rules  # loads the type checker
+        from minik8s.apiserver.extensions.rules import rules  # noqa: PLC0415 - loads the type checker
 
         return rules(self.schema)
 

@@ -201,7 +201,7 @@ class SecretStrategy(Strategy):
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
         if obj["type"] != "kubernetes.io/tls":
             return []
-        from minik8s.apiserver.registry.core.key_pair import key_pair_warnings
+        from minik8s.apiserver.registry.core.key_pair import key_pair_warnings  # noqa: PLC0415
 
         return key_pair_warnings(base64.b64decode(obj["data"]["tls.crt"]), base64.b64decode(obj["data"]["tls.key"]))
 

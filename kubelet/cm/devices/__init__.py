@@ -40,7 +40,7 @@ class DevicePlugins:
             self.manager()
 
     def manager(self) -> "DeviceManager":
-        from minik8s.kubelet.cm.devices.manager import DeviceManager
+        from minik8s.kubelet.cm.devices.manager import DeviceManager  # noqa: PLC0415
 
         self._manager = self._manager or DeviceManager(*self._arguments)
         return self._manager
@@ -49,7 +49,7 @@ class DevicePlugins:
         """Serve both sockets until cancelled."""
 
         async def serve(listener: socket.socket, *, is_registration: bool) -> None:
-            from minik8s.kubelet.cm.devices import services
+            from minik8s.kubelet.cm.devices import services  # noqa: PLC0415
 
             if is_registration:
                 await services.Registration(self.manager(), self._layout.device_plugins, runtime).serve(listener)

@@ -44,7 +44,7 @@ class DeviceDrivers:
         return self._registered.get(name)
 
     async def register_plugin(self, info: PluginInfo) -> None:
-        from minik8s.kubelet.cm.dra.client import DeviceDriver, service_of
+        from minik8s.kubelet.cm.dra.client import DeviceDriver, service_of  # noqa: PLC0415
 
         driver = DeviceDriver(info.name, self._host.find(info.endpoint), service_of(info.versions))
         await self._close(info.name)

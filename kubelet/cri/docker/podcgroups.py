@@ -25,7 +25,7 @@ logger = logging.getLogger(__name__)
 
 def _open_slices(root_dir: str) -> "Slices":
     """Return the node's slices. Raises OSError if systemd does not answer."""
-    from minik8s.kubelet.cri.docker.slices import Slices
+    from minik8s.kubelet.cri.docker.slices import Slices  # noqa: PLC0415
 
     slices = Slices(root_dir)
     slices.loaded()

@@ -85,10 +85,10 @@ def _backend(target: Target) -> ImageBackend:
     if target.store:
         return NativeBackend(target.store)
     if is_docker(target.engine):
-        from minik8s.kubelet.cri.imagecommand.docker import DockerBackend
+        from minik8s.kubelet.cri.imagecommand.docker import DockerBackend  # noqa: PLC0415
 
         return DockerBackend(target.engine)
-    from minik8s.kubelet.cri.imagecommand.remote import RemoteBackend
+    from minik8s.kubelet.cri.imagecommand.remote import RemoteBackend  # noqa: PLC0415
 
     return RemoteBackend(target.engine)
 

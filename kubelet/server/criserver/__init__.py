@@ -16,7 +16,7 @@ async def serve(path: Path, runtime: RuntimeService, images: ImageService) -> No
     """Serve until cancelled. ``runtime`` must be the native one, and started. A failure here leaves the kubelet up."""
 
     async def run(listener: socket.socket) -> None:
-        from minik8s.kubelet.server.criserver import service
+        from minik8s.kubelet.server.criserver import service  # noqa: PLC0415
 
         await service.run(listener, runtime, images)
 

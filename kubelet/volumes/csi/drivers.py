@@ -103,7 +103,7 @@ class RegistrationHandler:
 
     async def _connect(self, name: str, endpoint: str) -> None:
         """Query a driver and record it in the Node and CSINode. It replaces an earlier driver of that name."""
-        from minik8s.kubelet.volumes.csi.client import Driver
+        from minik8s.kubelet.volumes.csi.client import Driver  # noqa: PLC0415
 
         # A driver in a pod sees the kubelet's root at upstream's path; one on the host sees the real path.
         runs_in_pod = endpoint.startswith(f"{PUBLIC_ROOT}/")

@@ -56,7 +56,7 @@ class CSIPlugin:
 
     @cached_property
     def _volumes(self) -> "CsiVolumes":
-        from minik8s.kubelet.volumes.csi.volumes import CsiVolumes
+        from minik8s.kubelet.volumes.csi.volumes import CsiVolumes  # noqa: PLC0415
 
         return CsiVolumes(
             self._client, self._layout, self._host, self._tokens, self._node, self._use_changed, self._on_registered
@@ -64,7 +64,7 @@ class CSIPlugin:
 
     @cached_property
     def _expander(self) -> "VolumeExpander":
-        from minik8s.kubelet.volumes.csi.expansion import VolumeExpander
+        from minik8s.kubelet.volumes.csi.expansion import VolumeExpander  # noqa: PLC0415
 
         return VolumeExpander(self._client, self._volumes, self._record_event)
 

@@ -66,7 +66,7 @@ def context_of(secret: Object | None) -> ssl.SSLContext:
         key = base64.b64decode(data["tls.key"])
     except (KeyError, ValueError):
         raise BadSecret("it has no tls.crt and tls.key") from None
-    from minik8s.addons.ingress import chain
+    from minik8s.addons.ingress import chain  # noqa: PLC0415
 
     try:
         certificate = chain.check(certificate)

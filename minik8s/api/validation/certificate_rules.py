@@ -176,8 +176,8 @@ def _request_problem(data: bytes) -> str | None:
     if block is None or block.kind != "CERTIFICATE REQUEST":
         return "PEM block type must be CERTIFICATE REQUEST"
     # Imported lazily: the package is large, and only certificate requests need it.
-    from cryptography import x509
-    from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+    from cryptography import x509  # noqa: PLC0415
+    from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm  # noqa: PLC0415
 
     try:
         request = x509.load_pem_x509_csr(block.whole)
@@ -198,7 +198,7 @@ def _validate_certificate(encoded: str) -> list[FieldError]:
 
 
 def _certificate_problem(data: bytes) -> str | None:
-    from cryptography import x509  # imported lazily: it is large
+    from cryptography import x509  # noqa: PLC0415 - it is large
 
     blocks = list(pem_blocks(data))
     for block in blocks:

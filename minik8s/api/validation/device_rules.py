@@ -180,7 +180,7 @@ def _validate_selector(selector: Object, path: str) -> list[FieldError]:
     expression_path = f"{path}.cel.expression"
     if len(expression.encode()) > _MAX_EXPRESSION:
         return [too_long(expression_path, _MAX_EXPRESSION)]
-    from minik8s.apimachinery.cel.devices import selector_error  # loads the type checker
+    from minik8s.apimachinery.cel.devices import selector_error  # noqa: PLC0415 - loads the type checker
 
     problem = selector_error(expression)
     return [invalid_value(expression_path, expression, problem)] if problem else []

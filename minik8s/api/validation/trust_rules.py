@@ -63,7 +63,7 @@ def _anchor_problem(block: Block) -> str:
     certificate = _parse_certificate(block)
     if certificate is None:
         return "does not parse as X.509"
-    from cryptography import x509
+    from cryptography import x509  # noqa: PLC0415
 
     try:
         is_ca = certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
@@ -73,7 +73,7 @@ def _anchor_problem(block: Block) -> str:
 
 
 def _parse_certificate(block: Block) -> "Certificate | None":
-    from cryptography import x509  # imported lazily: it is large
+    from cryptography import x509  # noqa: PLC0415 - it is large
 
     try:
         return x509.load_der_x509_certificate(base64.b64decode(block.body))
@@ -112,8 +112,8 @@ def _validate_stub_request(encoded: str) -> list[FieldError]:
     data = base64.b64decode(encoded)
     if len(data) > _MAX_REQUEST:
         return [too_long(_REQUEST_PATH, _MAX_REQUEST)]
-    from cryptography import x509
-    from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+    from cryptography import x509  # noqa: PLC0415
+    from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm  # noqa: PLC0415
 
     try:
         request = x509.load_der_x509_csr(data)
@@ -130,7 +130,7 @@ def _validate_stub_request(encoded: str) -> list[FieldError]:
 
 def _key_problem(key: Any) -> tuple[str, str] | None:
     """Return the bad value and the error's detail if a public key is too weak or of an unknown type."""
-    from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
+    from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa  # noqa: PLC0415
 
     if isinstance(key, ed25519.Ed25519PublicKey):
         return None
@@ -204,7 +204,7 @@ def _issue_problems(status: Object, spec: Object) -> Iterator[FieldError]:
     if leaf is None:
         yield invalid_value(_CHAIN_PATH, chain, "leaf certificate does not parse as valid X.509")
         return
-    from cryptography import x509
+    from cryptography import x509  # noqa: PLC0415
 
     requested_key = x509.load_der_x509_csr(base64.b64decode(spec.get("stubPKCS10Request", ""))).public_key()
     if leaf.public_key() != requested_key:

@@ -76,7 +76,7 @@ class Pool:
         if environment is None:
             if missing := optional.missing("cel_expr_python"):
                 raise CompileError(missing)
-            from cel_expr_python import cel
+            from cel_expr_python import cel  # noqa: PLC0415
 
             options = _options(variables, fast, self._container, self._extra_extensions)
             environment = (
@@ -181,7 +181,7 @@ _WORDS = re.compile(r"(\W)").split
 
 
 def _options(variables: Declared, fast: bool, container: str, extra_extensions: str) -> dict[str, Any]:
-    from cel_expr_python import cel
+    from cel_expr_python import cel  # noqa: PLC0415
 
     return {
         "container": container,
@@ -200,7 +200,7 @@ def _type_names() -> dict[str, Any]:
 
 @cache
 def _declarations(with_patches: bool) -> list[Any]:
-    from cel_expr_python import cel
+    from cel_expr_python import cel  # noqa: PLC0415
 
     by_name: dict[str, list[Overload]] = {}
     for overload in (*DECLARED, *(PATCHES if with_patches else ())):
@@ -212,7 +212,7 @@ def _declarations(with_patches: bool) -> list[Any]:
 
 
 def _declaration(overload: Overload) -> Any:
-    from cel_expr_python import cel
+    from cel_expr_python import cel  # noqa: PLC0415
 
     overload_id = "_".join([overload.name, *overload.parameters])
     parameters = [type_of(parameter) for parameter in overload.parameters]
@@ -224,7 +224,7 @@ def type_of(text: str) -> Any:
 
     The checker's API cannot declare optional results, so those are ``dyn``.
     """
-    from cel_expr_python import cel
+    from cel_expr_python import cel  # noqa: PLC0415
 
     outer, _, inner = text.partition("<")
     if outer == "list":

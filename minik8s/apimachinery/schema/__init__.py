@@ -86,7 +86,7 @@ def read_object(
     decoded = decode_object(value, resource, kind=kind)
     is_builtin_json = not yaml and resource.definition is None
     if messages and decoded.strict and is_builtin_json:
-        from minik8s.apimachinery.schema.order import in_body_order
+        from minik8s.apimachinery.schema.order import in_body_order  # noqa: PLC0415
 
         return Decoded(decoded.obj, in_body_order(body, messages + decoded.strict))
     return Decoded(decoded.obj, messages + decoded.strict)

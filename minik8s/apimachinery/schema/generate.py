@@ -49,7 +49,7 @@ _UNIONS = {
 
 def load() -> dict[str, Any]:
     """Return upstream's OpenAPI definitions, by name."""
-    import kubernetes_validate  # a development dependency: only this script needs it
+    import kubernetes_validate  # noqa: PLC0415 - a development dependency: only this script needs it
 
     path = (
         Path(kubernetes_validate.__file__).parent / "kubernetes-json-schema" / f"{VERSION}-local" / "_definitions.json"

@@ -120,7 +120,7 @@ def write_default_gates(file: Path) -> list[str]:
 
 
 def _gate_defaults(file: Path) -> Iterator[tuple[str, bool]]:
-    import yaml  # a development dependency: only this script needs it
+    import yaml  # noqa: PLC0415 - a development dependency: only this script needs it
 
     minor = _minor(generate.VERSION)
     for gate in yaml.safe_load(file.read_text()):

@@ -34,7 +34,7 @@ def write(spec: Spec, home: Home, plan: Plan, *, durable: bool = True) -> list[s
     """Create missing or expiring certificates, and write the kubeconfigs. Return the names of the new certificates and
     keys. Without ``durable``, the caller calls :func:`sync` later.
     """
-    from minik8s.cluster.certs.certificates import Pki
+    from minik8s.cluster.certs.certificates import Pki  # noqa: PLC0415
 
     with flock(home.run / "credentials.lock", lambda: None):
         pki = Pki(home.pki, validity=spec.validity)

@@ -326,6 +326,6 @@ def _read(path: Path) -> dict[str, Any]:
 
 
 def _write_yaml(path: Path, document: dict[str, Any]) -> None:
-    from minik8s.util.formats import yamlwriter
+    from minik8s.util.formats import yamlwriter  # noqa: PLC0415
 
     userfile.write(path, yamlwriter.dump(document, sort_keys=False).encode())

@@ -19,7 +19,7 @@ def kubeconfig(home: Home, spec: Spec) -> Path | None:
     file = home.path / "kubeconfig-remote"
     if not spec.config.hosts and not file.is_symlink() and not file.exists():
         return None
-    from minik8s.cluster.certs.certificates import Pki
+    from minik8s.cluster.certs.certificates import Pki  # noqa: PLC0415
 
     if not spec.config.hosts:
         if not release(home, file):

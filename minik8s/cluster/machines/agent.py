@@ -73,7 +73,8 @@ async def _serve(home: Home, spec: Spec, health: HealthServer) -> None:
         await client.wait_ready()
         tasks = [_follow_nodes(home, spec, client, health)]
         if not spec.role.runs_control_plane:
-            from minik8s.cluster.machines import joinedcerts  # a control plane's supervisor renews in another process
+            # A control plane's supervisor renews in another process.
+            from minik8s.cluster.machines import joinedcerts  # noqa: PLC0415
 
             tasks.append(joinedcerts.keep_renewed(home))
         await first_failure(*tasks)
@@ -144,7 +145,7 @@ class JoinController:
         status = (request or {}).get("status") or {}
         if request is None or status.get("conditions") or status.get("certificate"):
             return
-        from minik8s.cluster.machines import approver  # imported lazily: cryptography costs 10 MB
+        from minik8s.cluster.machines import approver  # noqa: PLC0415 - cryptography costs 10 MB
 
         spec = machine.view(Spec.load(self._home))
         planes = self._control_planes()

@@ -80,7 +80,7 @@ def _pinned_context(server: str, pinned: set[str]) -> ssl.SSLContext | None:
 
 def _fetch_cluster_info(server: str, tls: ssl.SSLContext | None = None, token: str = "") -> Mapping[str, str] | None:
     """Return the data of ``cluster-info``, or None if it is refused. Without ``tls``, the request is anonymous."""
-    import httpx
+    import httpx  # noqa: PLC0415
 
     headers = {"accept-encoding": "identity"}  # a compressed response could exceed the size limit
     if tls:

@@ -88,7 +88,7 @@ async def _follow_wireguard(home: Home, client: Client, nodes: Informer, spec: S
     await asyncio.to_thread(wireguard.require)
     switched = copy.deepcopy(spec)
     switched.joined.wireguard = wanted
-    from minik8s.cluster.machines import joinedcerts  # most control planes never need cryptography here
+    from minik8s.cluster.machines import joinedcerts  # noqa: PLC0415 - most control planes never need cryptography here
 
     await joinedcerts.renew(switched, home, datetime.datetime.now(datetime.UTC))
 

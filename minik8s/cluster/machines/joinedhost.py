@@ -55,7 +55,7 @@ def _accepts(port: int) -> bool:
 
 def clean_up(spec: Spec, home: Home) -> list[str]:
     """Remove the rules, routes and links that the stopped processes left in the host's network. Return any errors."""
-    from minik8s.cluster.machines import routing
+    from minik8s.cluster.machines import routing  # noqa: PLC0415
 
     [proxy] = [process for process in plan(spec, home).processes if process.module == "minik8s.proxy"]
     command = [sys.executable, "-P", "-m", proxy.module, *proxy.flags, "--cleanup"]

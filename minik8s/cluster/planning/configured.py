@@ -12,7 +12,7 @@ def configured_plan(spec: Spec, home: Home) -> Plan:
     if spec.config:
         overrides.apply(cluster_plan, spec, home)
     if spec.config.upstream:
-        from minik8s.cluster.planning.upstream import plan as upstream
+        from minik8s.cluster.planning.upstream import plan as upstream  # noqa: PLC0415
 
         upstream.apply(cluster_plan, spec, home)
     if spec.config.kind:

@@ -28,7 +28,7 @@ def full_plan(spec: Spec, home: Home) -> Plan:
         case Joined(), _:
             return joined.plan(spec, home)
         case _, Kubeadm():
-            from minik8s.cluster.planning import kubeadm
+            from minik8s.cluster.planning import kubeadm  # noqa: PLC0415
 
             cluster_plan = _with_gateway(kubeadm.plan(spec, home), spec, home)
             kubeadm.redirect_clients(cluster_plan, spec)

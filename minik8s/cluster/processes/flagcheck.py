@@ -61,7 +61,7 @@ def _check_unimplemented(
     """Check one of ``flags`` against the table of upstream's, and remove it if it is ``droppable``."""
     name = f"--{setting.flag} of {component}"
     if setting.flag in droppable:
-        from minik8s.cluster.planning.config import componentpatches  # too large for the host agent
+        from minik8s.cluster.planning.config import componentpatches  # noqa: PLC0415 - too large for the host agent
 
         componentpatches.check_droppable(setting, name, flags.pop(setting.flag), notes)
         return

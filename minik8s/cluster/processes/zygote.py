@@ -192,7 +192,7 @@ def _enter_node_network(process: Process) -> None:
 
 def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> int:
     if process.listens or predecessor:
-        from minik8s.cluster.processes import listeners  # most processes take over no socket
+        from minik8s.cluster.processes import listeners  # noqa: PLC0415 - most processes take over no socket
 
         listeners.hand_over(process.module, process.listens, predecessor)
     if not process.program:
@@ -200,7 +200,7 @@ def _run_component(process: Process, log: Path, gate: int, predecessor: int) -> 
     if process.namespace:
         _enter_node_network(process)
     # Not at the top, where it would load asyncio before the supervisor can answer its first request.
-    from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
+    from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE  # noqa: PLC0415
 
     # The supervisor never runs two of one name, so a restarted leader need not wait for its own Lease to expire.
     machine = "_".join(filter(None, (socket.gethostname(), os.environ.get(NODE_VARIABLE))))

@@ -126,7 +126,7 @@ def _provider_of(spec: Spec) -> str:
 
 
 def _compose() -> "Orchestrator":
-    from minik8s.cluster.providers.compose.orchestrator import ComposeOrchestrator
+    from minik8s.cluster.providers.compose.orchestrator import ComposeOrchestrator  # noqa: PLC0415
 
     return ComposeOrchestrator()
 

@@ -56,11 +56,11 @@ def provider_for(home: Home, spec: Spec) -> Provider:
         case Compose():
             return compose_provider(home, spec)
         case Kubeadm():
-            from minik8s.cluster.providers.kubeadm.provider import KubeadmProvider
+            from minik8s.cluster.providers.kubeadm.provider import KubeadmProvider  # noqa: PLC0415
 
             return KubeadmProvider(home, spec)
         case _ if spec.config.addon_pods:
-            from minik8s.cluster.providers.kubeadm.addonprovider import AddonPodsProvider
+            from minik8s.cluster.providers.kubeadm.addonprovider import AddonPodsProvider  # noqa: PLC0415
 
             return AddonPodsProvider(home, spec)
     return SupervisedProvider(home, spec)
@@ -68,7 +68,7 @@ def provider_for(home: Home, spec: Spec) -> Provider:
 
 def compose_provider(home: Home, spec: Spec | None) -> "ComposeProvider":
     """Return the provider of a Compose cluster; without a ``spec``, of the clone's."""
-    from minik8s.cluster.providers.compose.provider import ComposeProvider
+    from minik8s.cluster.providers.compose.provider import ComposeProvider  # noqa: PLC0415
 
     return ComposeProvider(home, spec)
 

@@ -64,7 +64,7 @@ def _clean_up_host(home: Home, spec: Spec) -> list[str]:
         case Joined():
             problems += joinedhost.clean_up(spec, home)
         case Origin() if not network.is_taken(spec, str(home.path)):
-            from minik8s.cluster.machines import routing
+            from minik8s.cluster.machines import routing  # noqa: PLC0415
 
             routing.remove(spec, joined=False)
 

@@ -105,7 +105,7 @@ def clone_kubeconfig() -> str:
 
 
 def _is_running(folder: str) -> bool:
-    from minik8s.cluster.state import pidfile
+    from minik8s.cluster.state import pidfile  # noqa: PLC0415
 
     record = pidfile.load(f"{folder}/run/supervisor.pid")
     return record.alive if record else os.path.exists(f"{folder}/compose/kubeconfig")

@@ -60,7 +60,7 @@ def exporter(endpoint: str = "", protocol: str = "") -> Exporter:
     protocol = protocol or _variable("PROTOCOL")
     check(endpoint, protocol)
     try:
-        from minik8s.componentbase.tracing.sdkexporter import SdkExporter
+        from minik8s.componentbase.tracing.sdkexporter import SdkExporter  # noqa: PLC0415
 
         return SdkExporter(endpoint, protocol)
     except ImportError as error:

@@ -202,7 +202,7 @@ def webhook_untrusted(it: Webhook) -> Seen:
     if not it.config.get("caBundle"):
         yield seen(field=field)
     elif len(secrets) == 1:
-        from minik8s.diagnosis.facts import certificates  # cryptography is slow to import
+        from minik8s.diagnosis.facts import certificates  # noqa: PLC0415 - cryptography is slow to import
 
         host = f"{meta.name(it.service)}.{meta.namespace(it.service)}.svc"
         if defect := certificates.defect(secrets[0], [host], it.facts.now, typed=False):

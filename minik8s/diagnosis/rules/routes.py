@@ -126,7 +126,7 @@ def request_limits(it: Ingress) -> Seen:
 @advises("Use a valid certificate for the host: mk8s create secret tls NAME{obj:flag} --cert=FILE --key=FILE")
 def bad_certificate(it: Certificate) -> Seen:
     """A certificate is malformed, does not fit its key, is out of date, or is for other hosts."""
-    from minik8s.diagnosis.facts import certificates  # cryptography is slow to import
+    from minik8s.diagnosis.facts import certificates  # noqa: PLC0415 - cryptography is slow to import
 
     secret = it.facts.get(it.secret)
     if secret and (defect := certificates.defect(secret, it.hosts, it.facts.now, typed=it.typed)):

@@ -210,7 +210,7 @@ class Config(NamedTuple):
             context.verify_mode = ssl.CERT_NONE
             return context
         if not self.ca:
-            from minik8s.net.tls import truststore
+            from minik8s.net.tls import truststore  # noqa: PLC0415
 
             try:
                 return truststore.client_context()
@@ -342,7 +342,7 @@ def _login(user: dict[str, Any], cluster: dict[str, Any], may_exec: Callable[[st
         _check_interactive_mode(user["exec"])
     needs_plugin = user.get("exec") and not any(map(user.get, _CREDENTIALS))
     if needs_plugin and (may_exec is None or may_exec(user["exec"].get("command") or "")):
-        from minik8s.kubeclient.config.execplugin import ExecPluginError, run_exec_plugin
+        from minik8s.kubeclient.config.execplugin import ExecPluginError, run_exec_plugin  # noqa: PLC0415
 
         ca = base64.b64encode(_material(cluster, "certificate-authority")).decode()
         try:

@@ -146,7 +146,7 @@ class ResponseReader:
 
 def through_proxy(proxy_url: str, host: str, port: int) -> socket.socket:
     """Return a socket that a proxy has connected to ``host:port``. Blocks, and raises OSError."""
-    from minik8s.kubeclient.transport import tunnel  # most clients have no proxy
+    from minik8s.kubeclient.transport import tunnel  # noqa: PLC0415 - most clients have no proxy
 
     return tunnel.connect(proxy_url, host, port, CONNECT_TIMEOUT)
 

@@ -34,8 +34,8 @@ def read(path: str) -> str:
 
 def fetch(url: str, *, as_pod: bool = False) -> str:
     """Return the body at a URL, with the pod's credentials if ``as_pod``. Raises OSError."""
-    import ssl
-    import urllib.request
+    import ssl  # noqa: PLC0415
+    import urllib.request  # noqa: PLC0415
 
     context = ssl.create_default_context(cafile=f"{ACCOUNT}/ca.crt") if as_pod else None
     headers = {"Authorization": f"Bearer {read(f'{ACCOUNT}/token')}"} if as_pod else {}

@@ -36,7 +36,7 @@ class TlsFiles:
         """
         stamps = self._stat_files()
         if stamps != self._stamps:
-            import logging  # short commands never get here
+            import logging  # noqa: PLC0415 - short commands never get here
 
             log = logging.getLogger(__name__)
             self._stamps = stamps
@@ -83,7 +83,7 @@ def key_pair(directory: str, name: str, host: str, addresses: Iterable[str]) -> 
     """Return the paths of ``NAME.crt`` and ``NAME.key`` in a ``--cert-dir``. Self-sign them if both are missing."""
     files = (os.path.join(directory, f"{name}.crt"), os.path.join(directory, f"{name}.key"))
     if not any(map(os.path.exists, files)):
-        from minik8s.net.tls import selfsigned
+        from minik8s.net.tls import selfsigned  # noqa: PLC0415
 
         selfsigned.write(*files, name, [host], addresses)
     return files

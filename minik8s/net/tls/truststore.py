@@ -56,7 +56,7 @@ def _bundle() -> str:
     installed = (path for path in BUNDLES if os.path.isfile(path) and os.path.getsize(path))
     bundle = os.environ.get("SSL_CERT_FILE") or next(installed, None)
     if bundle is None:  # ca-certificates is not installed
-        import certifi
+        import certifi  # noqa: PLC0415
 
         return certifi.where()
     return bundle

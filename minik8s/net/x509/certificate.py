@@ -39,7 +39,7 @@ class Certificate(Fields):
     """
 
     def __init__(self, raw: bytes) -> None:
-        from minik8s.net.x509 import reading  # cryptography is large
+        from minik8s.net.x509 import reading  # noqa: PLC0415 - cryptography is large
 
         self.raw = raw
         reading.read(raw, self)

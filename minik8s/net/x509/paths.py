@@ -65,7 +65,7 @@ def by_openssl(presented: Sequence[Certificate], anchors: Sequence[Certificate],
 
     No purpose is set, so the caller must check usages and the host.
     """
-    from OpenSSL import crypto  # 5 MB, and only needed for a chain that cryptography refuses
+    from OpenSSL import crypto  # noqa: PLC0415 - 5 MB, and only needed for a chain that cryptography refuses
 
     load = functools.partial(crypto.load_certificate, crypto.FILETYPE_ASN1)
     store = crypto.X509Store()
@@ -89,7 +89,7 @@ def by_cryptography(presented: Sequence[Certificate], anchors: Sequence[Certific
     depth = min(len(presented) - 1, _MAX_INTERMEDIATES)
     if not anchors or _has_too_many_paths(presented, depth):
         return []
-    from minik8s.net.x509 import webpki  # cryptography is large
+    from minik8s.net.x509 import webpki  # noqa: PLC0415 - cryptography is large
 
     return webpki.path([certificate.raw for certificate in presented], [anchor.raw for anchor in anchors], now, depth)
 

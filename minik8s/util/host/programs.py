@@ -56,7 +56,7 @@ async def run_async(
     command: Command, *, stdin: bytes = b"", env: Mapping[str, str] | None = None, timeout: float | None = _TIMEOUT
 ) -> Result:
     """Like :func:`run`, on the event loop."""
-    import asyncio  # short commands do without it
+    import asyncio  # noqa: PLC0415 - short commands do without it
 
     # uvloop raises on an empty write to a pipe whose reader has ended.
     source = subprocess.PIPE if stdin else subprocess.DEVNULL

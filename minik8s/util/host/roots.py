@@ -66,9 +66,9 @@ def record(root: str) -> None:
     with contextlib.suppress(OSError):
         is_own_home = os.stat(os.path.dirname(default)).st_uid == os.geteuid()  # sudo may have kept $HOME
         if is_own_home and root not in recorded:
-            from pathlib import Path
+            from pathlib import Path  # noqa: PLC0415
 
-            from minik8s.util.host import statefile
+            from minik8s.util.host import statefile  # noqa: PLC0415
 
             os.makedirs(default, mode=0o700, exist_ok=True)
             lines = [*filter(os.path.isdir, recorded), root, ""]
@@ -91,7 +91,7 @@ def _sudo_user() -> tuple[str, int, int] | None:
     uid = os.environ.get("SUDO_UID", "")
     if not uid.isdecimal() or os.geteuid() != 0:
         return None
-    import pwd
+    import pwd  # noqa: PLC0415
 
     try:
         user = pwd.getpwuid(int(uid))

@@ -48,7 +48,7 @@ def _stat(pid: int) -> list[bytes]:
 
 
 def _psutil() -> Any:
-    import psutil
+    import psutil  # noqa: PLC0415
 
     return psutil
 
@@ -167,7 +167,7 @@ def open_descriptors() -> list[int]:
 
 def raise_open_file_limit() -> None:
     """Raise the soft limit of open files as far as the system allows. macOS starts every program with 256."""
-    import resource
+    import resource  # noqa: PLC0415
 
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     highest = hard if LINUX else max(soft, min(hard, _OPEN_MAX))
@@ -220,7 +220,7 @@ def secret_file(content: bytes) -> Iterator[str]:
             in_memory.flush()
             yield f"/proc/self/fd/{in_memory.fileno()}"
         return
-    import tempfile
+    import tempfile  # noqa: PLC0415
 
     with tempfile.NamedTemporaryFile(prefix="mk8s-") as on_disk:
         on_disk.write(content)
@@ -241,7 +241,7 @@ def socket_path(path: "os.PathLike[str]") -> Iterator[str]:
     elif len(os.fsencode(path)) < _SOCKET_PATH_BYTES:
         yield os.fspath(path)
     else:
-        import tempfile
+        import tempfile  # noqa: PLC0415
 
         with tempfile.TemporaryDirectory(prefix="mk8s-", dir="/tmp") as short:  # macOS's $TMPDIR is itself long
             os.symlink(os.path.abspath(folder), f"{short}/to")

@@ -66,7 +66,7 @@ def pidfd_open(pid: int) -> int:
 
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Signal the process behind ``pidfd``. Raises ProcessLookupError if it has been reaped."""
-    import signal
+    import signal  # noqa: PLC0415
 
     if hasattr(signal, "pidfd_send_signal"):
         signal.pidfd_send_signal(pidfd, number)
@@ -158,14 +158,14 @@ def pivot_root(new: str, old: str) -> None:
 
 @cache
 def _libc() -> Any:
-    import ctypes  # most interpreters never get here, and short commands start faster without it
+    import ctypes  # noqa: PLC0415 - most interpreters never get here, and short commands start faster without it
 
     return ctypes.CDLL(None, use_errno=True)
 
 
 def _call(function: str, *arguments: int | bytes, action: str = "") -> int:
     """Call a function of the C library that returns -1 and sets errno on failure."""
-    import ctypes  # as in _libc
+    import ctypes  # noqa: PLC0415 - as in _libc
 
     # syscall(2) reads each argument as a long; ctypes would pass an int and leave the upper half undefined.
     words = [ctypes.c_long(argument) if isinstance(argument, int) else argument for argument in arguments]

@@ -28,7 +28,7 @@ async def from_archives(archives: list[Path], wanted: Collection[str], folder: P
 
 async def from_registry(reference: Reference, wanted: Collection[str], folder: Path) -> dict[str, Path]:
     """Download the layers of an image, given by digest, from a mirror or else from its registry."""
-    from minik8s.kubelet.cri.native.imagestore import mirrors  # few image commands download
+    from minik8s.kubelet.cri.native.imagestore import mirrors  # noqa: PLC0415 - few image commands download
 
     return await mirrors.from_any(reference, lambda registry: _copy(registry, reference.digest, wanted, folder))
 

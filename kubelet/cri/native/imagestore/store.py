@@ -305,7 +305,8 @@ class ImageStore:
 
         Raises :class:`ImageNotFound` if the registry lacks it.
         """
-        from minik8s.kubelet.cri.native.imagestore import mirrors  # with httpx: 60 ms, paid only by nodes that pull
+        # With httpx: 60 ms, paid only by nodes that pull.
+        from minik8s.kubelet.cri.native.imagestore import mirrors  # noqa: PLC0415
 
         reference = parse(name)
         with self._pulling():

@@ -21,7 +21,7 @@ def compile_path(text: str) -> Any:
     """Compile a path as nginx's ``~*`` does: over bytes, ignoring case. Raises :class:`Unsupported`."""
     if missing := optional.missing("re2"):
         raise Unsupported(missing)
-    import re2
+    import re2  # noqa: PLC0415
 
     options = re2.Options()
     options.log_errors = False

@@ -129,7 +129,7 @@ def _pattern(text: str) -> Test:
     """Compile a user's regular expression with RE2, imported on first use, so that matching takes linear time."""
     if missing := optional.missing("re2"):
         raise Unsupported(missing)
-    import re2
+    import re2  # noqa: PLC0415
 
     options = re2.Options()
     options.log_errors = False

@@ -28,7 +28,7 @@ def compiled(budget: Budget, text: str, pattern: str) -> Any:
 def _compile(pattern: str) -> Any:
     if missing := optional.missing("re2"):
         raise Failure(missing)
-    import re2  # imported lazily: 3 MB, and most expressions have no pattern
+    import re2  # noqa: PLC0415 - 3 MB, and most expressions have no pattern
 
     options = re2.Options()
     options.log_errors = False

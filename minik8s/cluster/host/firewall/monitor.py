@@ -56,13 +56,13 @@ class Task:
     def _begin(self) -> float:
         if not isinstance(Spec.load(self._home).network, HostBridge):  # no other cluster has rules there
             return _NEVER
-        from minik8s.util.linux.rulewatch import Changes
+        from minik8s.util.linux.rulewatch import Changes  # noqa: PLC0415
 
         self._changes = Changes()
         return 0.0
 
     def _check(self) -> None:
-        from minik8s.cluster.host.firewall import openings
+        from minik8s.cluster.host.firewall import openings  # noqa: PLC0415
 
         losses = openings.losses(Spec.load(self._home))
         if losses != self._losses:

@@ -83,8 +83,8 @@ def is_held(spec: Spec) -> bool:
 
 def hold(spec: Spec) -> None:
     """Create the gateway's namespace on a joined host, if missing, and route its networks there."""
-    from minik8s.cluster.host.networking import ipv6, network
-    from minik8s.util.linux.rtnetlink import BOOT, LOCAL, Route
+    from minik8s.cluster.host.networking import ipv6, network  # noqa: PLC0415
+    from minik8s.util.linux.rtnetlink import BOOT, LOCAL, Route  # noqa: PLC0415
 
     path = namespace_path(spec)
     link = spec.link(GATEWAY)
@@ -119,15 +119,15 @@ def ensure(spec: Spec) -> None:
         case HostBridge():
             _ensure(spec)
         case Rootless():
-            from minik8s.cluster.host.networking import rootless
+            from minik8s.cluster.host.networking import rootless  # noqa: PLC0415
 
             rootless.in_host(lambda: _ensure(spec))
 
 
 def _ensure(spec: Spec) -> None:
     # Imported late: most supervisors never need these.
-    from minik8s.cluster.host.networking import network
-    from minik8s.util.linux.rtnetlink import BOOT, LOCAL, UNREACHABLE, Route
+    from minik8s.cluster.host.networking import network  # noqa: PLC0415
+    from minik8s.util.linux.rtnetlink import BOOT, LOCAL, UNREACHABLE, Route  # noqa: PLC0415
 
     network.ensure_nodes(spec, [GATEWAY])
     sysctls = dict(_ROUTER)

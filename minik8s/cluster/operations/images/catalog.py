@@ -80,7 +80,7 @@ def _shares_images(home: Home, spec: Spec) -> bool:
         return True
     if not spec.config.hosts:
         return False
-    from minik8s.cluster.machines import tokens
+    from minik8s.cluster.machines import tokens  # noqa: PLC0415
 
     try:
         tokens.joinable(membership.running(home))

@@ -48,7 +48,8 @@ def prepare(
         return
     _await_clock(home, spec, progress, timeout)
     if is_unchanged and isinstance(spec.store, ExternalStore):
-        from minik8s.cluster.operations.nodes import settingssync  # a cluster on one machine does not need this import
+        # A cluster on one machine does not need this import.
+        from minik8s.cluster.operations.nodes import settingssync  # noqa: PLC0415
 
         settingssync.await_external_etcd(spec, progress, timeout or math.inf)
     elif is_unchanged and spec.role.admits_machines:

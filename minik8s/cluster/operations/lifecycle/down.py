@@ -70,7 +70,7 @@ def _take_down_as_owner(home: Home, progress: Progress, grace_period: float | No
             with_pod_owners(home, lambda: _purge(home, progress), is_rootless=is_rootless)
         return purge
     if purge and spec and isinstance(spec.store, ExternalStore):
-        from minik8s.cluster.operations.nodes import settingssync
+        from minik8s.cluster.operations.nodes import settingssync  # noqa: PLC0415
 
         settingssync.release(spec, home)
     if spec and home.processes_recorded() and (former := origin.former(home.path)):

@@ -109,7 +109,8 @@ def _preflight(options: JoinOptions) -> None:
 
 
 def _phases_of_first_join(journal: Journal, options: JoinOptions, progress: Progress) -> list[Phase]:
-    from minik8s.cluster.planning.config.settings import registration_flags  # slow, and a resume does not need it
+    # Slow, and a resume does not need it.
+    from minik8s.cluster.planning.config.settings import registration_flags  # noqa: PLC0415
 
     home = journal.home
     kubelet_flags = registration_flags(options.labels, options.taints)

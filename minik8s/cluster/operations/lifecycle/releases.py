@@ -128,6 +128,6 @@ def _first_word(version: str, path: str) -> str:
 
 
 def _get(version: str, path: str) -> "AbstractContextManager[httpx.Response]":
-    from minik8s.cluster.operations.lifecycle import releasesite
+    from minik8s.cluster.operations.lifecycle import releasesite  # noqa: PLC0415
 
     return releasesite.get(version, path, _MIRROR)

@@ -68,7 +68,7 @@ class Change:
         if not self._is_checked:
             return
         if self._changes_encryption():
-            from minik8s.cluster.operations.phases import encryption
+            from minik8s.cluster.operations.phases import encryption  # noqa: PLC0415
 
             encryption.require_readable(self._spec, self._home, self._progress)
         if stored_key("upstream") in self._previous:  # the flags may be meant for the other binary

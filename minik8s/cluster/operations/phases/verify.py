@@ -122,7 +122,7 @@ def traffic(journal: Journal, progress: Progress) -> Phase:
 
 
 def probe_nodes(home: Home, progress: Progress) -> None:
-    from minik8s.cluster.operations import probe  # slow to import
+    from minik8s.cluster.operations import probe  # noqa: PLC0415 - slow to import
 
     provider = provider_of(home)
     report = probe.run(provider, timeout=STALL_TIMEOUT, nodes=provider.spec.node_names, outside_names=False)

@@ -87,7 +87,7 @@ def _replace_authorities(home: Home, spec: Spec, saved_address: str, progress: P
 
 def derive_from_keys(home: Home, spec: Spec) -> None:
     """Match the objects of a store that was just restored, and has not run since, to the cluster's keys."""
-    from minik8s.cluster.operations.rewrites.keyobjects import DerivedObjects
+    from minik8s.cluster.operations.rewrites.keyobjects import DerivedObjects  # noqa: PLC0415
 
     contents = datadirs.read(home, next(iter(store_members(home).values())).directory)
     changes = DerivedObjects(contents.values, spec, home).changes()

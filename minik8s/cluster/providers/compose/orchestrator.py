@@ -28,7 +28,7 @@ class ComposeOrchestrator(Orchestrator):
     def configure(
         self, options: UpOptions, config: "Cluster", folder: Path, *, has_image: bool
     ) -> tuple[UpOptions, list[str]]:
-        from minik8s.cluster.providers.compose import clusterfile  # pydantic is slow to import
+        from minik8s.cluster.providers.compose import clusterfile  # noqa: PLC0415 - pydantic is slow to import
 
         clusterfile.check(config, has_image=has_image)
         filled = clusterfile.filled(options, config, folder)

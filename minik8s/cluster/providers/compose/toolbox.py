@@ -152,7 +152,7 @@ def serves_admin() -> bool:
 
 
 def _prepare(spec: Spec, pods: Path) -> None:
-    from minik8s.cluster.certs.certificates import Pki
+    from minik8s.cluster.certs.certificates import Pki  # noqa: PLC0415
 
     home = Home(spec.name)
     with home.locked(lambda: print("waiting for another mk8s command on this cluster to finish")):

@@ -96,12 +96,12 @@ class SupervisedNodes(Nodes):
         self._cluster.in_network(partial(teardown.remove_node, self._cluster.home, self._cluster.spec, node))
 
     def copy_to_node(self, source: str, node: str, destination: str) -> int:
-        from minik8s.cluster.providers.supervisor import hostpaths
+        from minik8s.cluster.providers.supervisor import hostpaths  # noqa: PLC0415
 
         return hostpaths.copy(self._cluster.spec, self._cluster.home, source, node, destination)
 
     def enter(self, node: str, command: list[str]) -> int:
-        from minik8s.cluster.providers.supervisor import nsenter
+        from minik8s.cluster.providers.supervisor import nsenter  # noqa: PLC0415
 
         return nsenter.run(self._cluster.spec, self._cluster.home, node, command, {})
 

@@ -147,7 +147,7 @@ def json_number(number: float) -> int | float:
         return number
     if abs(number) <= _MAX_EXACT_FLOAT:
         return int(number)
-    from decimal import Decimal
+    from decimal import Decimal  # noqa: PLC0415
 
     return int(Decimal(repr(number)))
 

@@ -40,7 +40,7 @@ class Document(NamedTuple):
         """Return the line of a field, or of its nearest existing parent. This parses the text again, so use it only for
         errors.
         """
-        from minik8s.util.formats.reader import yamltext
+        from minik8s.util.formats.reader import yamltext  # noqa: PLC0415
 
         return yamltext.line_of(self.text, self.line, path)
 
@@ -149,6 +149,6 @@ def _split(text: str, source: str, line: int) -> Iterator[tuple[str, int]]:
 def _parse(
     parts: Iterable[tuple[str, int]], source: str, dialect: Dialect, limits: Limits, **options: bool
 ) -> list[Document]:
-    from minik8s.util.formats.reader import yamltext  # JSON is read without PyYAML
+    from minik8s.util.formats.reader import yamltext  # noqa: PLC0415 - JSON is read without PyYAML
 
     return [Document(*fields) for fields in yamltext.parse(parts, source, dialect, limits, **options)]

@@ -111,7 +111,7 @@ def _sharing(start: Start, journal: Journal) -> Extras:
             return Extras()
         case Joined(), _ if not (startup.options.config or spec.config.flags):
             return Extras()
-    from minik8s.cluster.operations.nodes import settingssync
+    from minik8s.cluster.operations.nodes import settingssync  # noqa: PLC0415
 
     store_settings = settingssync.publisher(spec, home, progress, confirm=startup.options.config.gives_flags)
 
@@ -155,7 +155,7 @@ def start_of(provider: Provider, startup: Startup) -> Start:
     was_running = provider.is_running()
     role = startup.stored and startup.stored.role
     if isinstance(role, Joined):
-        from minik8s.cluster.operations.lifecycle.up.joinedstart import JoinedStart
+        from minik8s.cluster.operations.lifecycle.up.joinedstart import JoinedStart  # noqa: PLC0415
 
         return JoinedStart(provider, startup, was_running=was_running)
     launch = provider.launch(startup, is_running=was_running)
