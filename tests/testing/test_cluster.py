@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.state.variants import SharedNetwork
 from minik8s.testing import Cluster
 from minik8s.testing.clock import Clock
 from minik8s.testing.cluster import KubectlError
@@ -91,7 +92,7 @@ def test_failure_report_includes_component_errors(cluster: Cluster) -> None:
 
 
 def test_failure_report_includes_host_warnings(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cluster.own.spec, "bridged", False)
+    monkeypatch.setattr(cluster.own.spec, "network", SharedNetwork())
     said = dict(cluster.since.sections())["cluster limitations on this machine"]
     assert "there is no cluster DNS" in said
     assert "  fix: " in said

@@ -137,9 +137,9 @@ async def test_compaction_is_committed_in_parts(
         written = await client.txn([], [op_put(b"k%d" % number, b"v") for number in range(100)])
     member.node.checkpoint()
     backend = member.state.backend
-    commits = backend.commit_times.count
+    commits = sum(backend.commit_times.counts)
     await client.compact(written.revision, physical=True)
-    assert backend.commit_times.count - commits >= 4, "a commit blocks every write, so each must be small"
+    assert sum(backend.commit_times.counts) - commits >= 4, "a commit blocks every write, so each must be small"
     assert backend.txn.stat(backend.log)["entries"] == 101
 
 
