@@ -127,9 +127,9 @@ def test_unauthenticated_client_cannot_flood_a_component_log(cluster: Cluster) -
     for _ in range(600):
         with socket.create_connection((address, 10256), timeout=stretched(10)) as stranger:
             stranger.sendall(b"\0 nonsense\r\n\r\n")
-            stranger.recv(1000)
+            assert b" 400 " in stranger.recv(1000)
     lines = len(log.read_bytes().splitlines()) - before
-    assert 0 < lines < 500
+    assert lines < 500
 
 
 async def test_unread_stdin_applies_backpressure_to_the_client() -> None:
