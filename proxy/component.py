@@ -11,7 +11,7 @@ import socket
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import orjson
 
@@ -29,8 +29,6 @@ from minik8s.kubeclient.events import EventRecorder
 from minik8s.kubeclient.informer import Informer, without_managed_fields
 from minik8s.proxy import conntrack, metrics, modes
 from minik8s.proxy.dns import namespaces as dns_namespaces
-from minik8s.proxy.dns.forwarder import Forwarder
-from minik8s.proxy.dns.server import DnsServer
 from minik8s.proxy.dns.zone import Zone
 from minik8s.proxy.healthchecks import ServiceHealthServer
 from minik8s.proxy.hostloopback import HostLoopback
@@ -47,6 +45,9 @@ from minik8s.proxy.userspace import mode as userspace
 from minik8s.proxy.userspace.proxier import UserspaceProxy
 from minik8s.util.linux import netns
 from minik8s.util.world import MACHINE, World, enter
+
+if TYPE_CHECKING:
+    from minik8s.proxy.dns.server import DnsServer
 
 log = logging.getLogger(__name__)
 
@@ -206,10 +207,13 @@ async def _start_dns(
     services: Informer[v1.Service],
     slices: Informer[v1.EndpointSlice],
     namespaces: Informer[v1.Namespace],
-) -> DnsServer | None:
+) -> "DnsServer | None":
     """Start the node's DNS server, if ``--cluster-dns`` is set."""
     if not options.cluster_dns:
         return None
+    from minik8s.proxy.dns.forwarder import Forwarder  # noqa: PLC0415 - brings a library that only DNS needs
+    from minik8s.proxy.dns.server import DnsServer  # noqa: PLC0415
+
     host = await _host_address(options.host_address)
     zone = Zone(options.cluster_domain, options.cluster_dns, services, slices, namespaces, host=host)
     machine = netns.machine_network()
@@ -280,7 +284,7 @@ def _render_health(healthy: bool) -> tuple[int, str]:
     return 200 if healthy else 503, orjson.dumps({**report, "currentTime": now, "healthy": healthy}).decode()
 
 
-def _health_servers(options: Options, proxiers: list[Proxier], dns: DnsServer | None) -> list[HealthServer]:
+def _health_servers(options: Options, proxiers: list[Proxier], dns: "DnsServer | None") -> list[HealthServer]:
     """Create the health and the metrics server, which have the same checks."""
     healthz = HealthServer(*split_address(options.healthz_bind_address, _HEALTHZ_PORT), metrics=False)
     healthz.render_health = _render_health

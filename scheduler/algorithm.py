@@ -22,7 +22,6 @@ from minik8s.scheduler.diagnosis import FitError
 from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, first_rejection
 from minik8s.scheduler.framework.node import NodeInfo
 from minik8s.scheduler.framework.pod import PodInfo
-from minik8s.scheduler.tracing import describe_filtering, describe_scores
 
 #: Searches stop early only in clusters larger than this, and never with fewer feasible nodes than this.
 _MIN_FEASIBLE = 100
@@ -185,6 +184,8 @@ class Algorithm:
                 pod, candidates, shape, filters, all_nodes=len(candidates) == len(nodes)
             )
             if span is not None:
+                from minik8s.scheduler.tracing import describe_filtering  # noqa: PLC0415 - only while tracing
+
                 describe_filtering(span, self.plugins, feasible, rejections)
         if not feasible:
             left_out_reason = f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(narrowed_by))}]"
@@ -199,6 +200,8 @@ class Algorithm:
             scores = self._score_nodes(pod, feasible, shape) if len(feasible) > 1 else None
             best = feasible[0] if scores is None else self._select_node(feasible, scores.totals)
             if span is not None:
+                from minik8s.scheduler.tracing import describe_scores  # noqa: PLC0415 - only while tracing
+
                 describe_scores(span, feasible, scores, best)
         return ScheduleResult(best, evaluated, len(feasible))
 

@@ -86,7 +86,7 @@ BUNDLE = {
 }
 DEVICE = {"name": "d", "bindingConditions": ["Up"], "bindingFailureConditions": ["Down"]}
 SLICE = {"driver": "a.example", "allNodes": True, "pool": {"name": "p", "resourceSliceCount": 1}, "devices": [DEVICE]}
-HEALTH = {"name": "c", "allocatedResourcesStatus": [{"name": "a.example/b"}]}
+HEALTH = {"name": "unlisted", "allocatedResourcesStatus": [{"name": "a.example/b"}]}
 
 
 def create(collection, **fields):

@@ -148,6 +148,7 @@ def test_flags_that_the_file_would_override_are_refused(options, capsys):
         read(
             [
                 "--etcd-servers=http://127.0.0.1:1",
+                "--client-ca-file=ca.crt",
                 f"--authentication-config={options.authentication_config}",
                 "--oidc-username-claim=sub",
             ]

@@ -31,7 +31,7 @@ UNKNOWN = "no more is known"
     ],
 )
 def test_advice_on_a_crash_follows_its_recorded_cause(flags, line, advice):
-    assert crashes.advice(Mock(editable_flags=lambda _: flags), "apiserver-0", line).startswith(advice)
+    assert crashes.advice(Mock(advice=Mock(editable_flags=lambda _: flags)), "apiserver-0", line).startswith(advice)
 
 
 @pytest.mark.parametrize(

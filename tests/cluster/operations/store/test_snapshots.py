@@ -107,7 +107,7 @@ def test_snapshot_name_cannot_be_a_path(tmp_path: Any) -> None:
         ({"hosts": ["a"]}, 5),
         ({"snapshots": {"interval": 60}}, 5),
         ({"hosts": ["a"], "snapshots": {"keep": 0}}, 0),
-        ({"hosts": ["a"], "store-elsewhere": {}}, 0),
+        ({"hosts": ["a"], "store-elsewhere": {"etcd_servers": "https://a:2379"}}, 0),
         ({"joined": {}}, 0),
         ({"joined": {"members": ""}}, 5),
     ],
