@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from minik8s.net import resolvconf
-from minik8s.proxy.dns.forwarder import exchange
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.published.network import Network
 from minik8s.proxy.userspace.balancer import Balancer
@@ -95,6 +94,8 @@ class _DnsRelay(asyncio.DatagramProtocol):
             task.add_done_callback(self._queries.discard)
 
     async def _relay(self, query: bytes, client: Any) -> None:
+        from minik8s.proxy.dns.forwarder import exchange  # noqa: PLC0415 - only DNS needs its library
+
         assert self._transport is not None
         with contextlib.suppress(OSError):  # and TimeoutError: the client retries
             async with asyncio.timeout(_QUERY_SECONDS):

@@ -1,6 +1,7 @@
 import asyncio
 import json
 import logging
+import socket
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -11,6 +12,7 @@ import pytest
 from minik8s.proxy.__main__ import main
 from minik8s.proxy.component import _health_servers, run, split_address
 from minik8s.proxy.options import read
+from tests.componentbase.asgi import ask
 from tests.ports import free_ports
 from tests.waiting import eventually_async
 
@@ -86,6 +88,9 @@ async def test_proxy_reports_its_mode_and_health_over_http(tmp_path: Path) -> No
 async def test_a_proxy_that_cannot_sync_fails_its_health_check_with_503() -> None:
     stuck = SimpleNamespace(synced=True, unhealthy=lambda: "the rules are out of date")
     healthz, _ = _health_servers(read([]), [stuck], None)
-    async with httpx.AsyncClient(transport=httpx.ASGITransport(healthz)) as client:
-        report = await client.get("http://proxy/healthz")
+    await healthz.start(socket.create_server(("127.0.0.1", 0)))
+    try:
+        report = await ask(healthz, "/healthz")
+    finally:
+        await healthz.stop()
     assert (report.status_code, report.json()["healthy"]) == (503, False)

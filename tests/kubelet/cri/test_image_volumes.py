@@ -21,9 +21,8 @@ async def test_image_volume_is_readable_and_read_only(node: AnyNode, host_users:
     mounts = [volume("/whole"), volume("/part", "etc"), volume("/file", "etc/passwd")]
     said = await node.output(await node.sandbox(host_users=host_users), script, mounts=mounts)
     assert said.splitlines() == [
-        "root:x:0:",
-        "root:x:0:",
-        "root:x:0:0:root:/root:/bin/sh",
+        *("root:x:0:", "extra:x:202:member") * 2,
+        *("root:x:0:0:root:/root:/bin/sh", "member:x:303:303::/:/bin/sh"),
         "touch: /whole/x: Read-only file system",
         "touch: /part/x: Read-only file system",
         *("bin", "etc", "root", "tmp"),
@@ -39,7 +38,10 @@ async def test_missing_image_volume_subpath_fails_container_start(node: AnyNode)
 @pytest.mark.parametrize("engine", [pytest.param("containerd", marks=CONTAINERD)], indirect=True)
 async def test_containerd_without_image_volume_support_reports_an_error(node: AnyNode) -> None:
     if supports_image_volumes(*await node.runtime.version()):
-        assert await node.output(await node.sandbox(), "ls /whole/etc", mounts=[volume("/whole")]) == "group\npasswd"
+        assert (
+            await node.output(await node.sandbox(), "ls /whole/etc", mounts=[volume("/whole")])
+            == "group\ngroups\npasswd"
+        )
         return
     with pytest.raises(RuntimeServiceError, match=r"containerd 1\..* does not know image volumes"):
         await node.run(await node.sandbox(), "true", mounts=[volume("/whole")])

@@ -26,14 +26,14 @@ from minik8s.kubelet.criapi import *
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.shim.processes import start_time
 from minik8s.images import requests
-from minik8s.kubelet.cri import imagecommand
+from minik8s.kubelet.cri.imagecommand import operations
 
 home, cases = sys.argv[2], orjson.loads(sys.argv[3])
 root = home + "/nodes/n"
 os.umask(0o077)
 os.makedirs(root)
 load = requests.command(requests.Target(f"{home}/nodes/.images"), requests.Load(home + "/image.tar"))
-assert imagecommand.main(load[-1:]) == 0
+assert operations.main(load[-1:]) == 0
 
 async def main():
     runtime, _ = connect("native://", node_name="n", root_dir=root, pod_cidr="10.97.0.0/24")

@@ -16,6 +16,7 @@ from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet.cri.native.imagestore import layers as layers_module
 from minik8s.kubelet.cri.native.imagestore import seals
 from minik8s.kubelet.cri.native.imagestore.cache import LayerCache, free_disk
+from minik8s.kubelet.cri.native.imagestore.registry import Registry as RealRegistry
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from tests.kubelet.images.registry_server import FakeRegistry, build, digest_of, tar_of
 
@@ -36,13 +37,13 @@ class Registry(FakeRegistry):
 @pytest.fixture
 async def registry(monkeypatch):
     """A registry with ``IMAGE``. ``downloads`` counts the layers that any pull has fetched."""
-    download = layers_module.Registry.blob
+    download = RealRegistry.blob
 
     async def count(self, blob, file):
         server.downloads += file.name.endswith("blob")
         await download(self, blob, file)
 
-    monkeypatch.setattr(layers_module.Registry, "blob", count)
+    monkeypatch.setattr(RealRegistry, "blob", count)
     async with Registry() as server:
         server.add("app", "1", IMAGE)
         yield server

@@ -12,6 +12,7 @@ import errno
 import os
 import posixpath
 import stat
+import time
 from collections.abc import Collection, Iterator
 from functools import cached_property
 
@@ -20,6 +21,7 @@ RECORD = ".mk8s-deleted"
 #: How file systems refuse a type of file or an xattr.
 REFUSALS = (errno.EPERM, errno.EACCES, errno.ENOTSUP, errno.ENOSYS, errno.EINVAL)
 _MAX_RECORD = 32 << 20  # bytes
+_REMOVAL_ATTEMPTS = 50
 
 
 class Deletions:
@@ -49,10 +51,7 @@ class Deletions:
             if error.errno not in (*REFUSALS, errno.ENOENT):  # fuse-overlayfs takes it for a whiteout of its own
                 raise
         finally:
-            stored = os.listdir(directory)  # until this, fuse-overlayfs also refuses to remove the directory
-            for name in stored:
-                os.unlink(f"{directory}/{name}")
-            os.rmdir(directory)
+            stored = _remove(directory)
         return bool(stored)
 
     def make_opaque(self, directory: str) -> None:
@@ -81,6 +80,23 @@ class Deletions:
         paths = {path for path in paths if not os.path.lexists(path)}
         paths |= {path for path in self._opaque if path != "/" and _is_directory(path)}
         return b"".join(os.fsencode(path) + b"\0" for path in sorted(paths) if not is_below(path, paths))
+
+
+def _remove(directory: str) -> list[str]:
+    """Remove a directory after an attempt at a whiteout in it, and return the names that it had."""
+    stored = os.listdir(directory)  # until this, fuse-overlayfs refuses to remove the directory
+    for name in stored:
+        os.unlink(f"{directory}/{name}")
+    for attempts_left in reversed(range(_REMOVAL_ATTEMPTS)):
+        try:
+            os.rmdir(directory)
+            break
+        except OSError as error:  # rarely, it refuses even then
+            if error.errno != errno.ENOTEMPTY or not attempts_left:
+                raise
+            time.sleep(0.02)
+            os.listdir(directory)
+    return stored
 
 
 def recorded(layer: str) -> frozenset[str]:
