@@ -85,7 +85,7 @@ def spec(config: dict[str, Any], seccomp_path: str) -> dict[str, Any]:
         "use_image_resolve_conf": True,
         "use_image_hosts": True,
         "resource_limits": {"pids": {"limit": -1}} | _resources(host),  # Podman's default is 2048
-        "oom_score_adj": host["OomScoreAdj"],
+        "oom_score_adj": host.get("OomScoreAdj", 0),
         "sysctl": host.get("Sysctls"),
         **_namespaces(config),
         **_security(config, seccomp_path),
