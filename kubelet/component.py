@@ -352,7 +352,8 @@ class Kubelet:
         if containerized.is_enabled():
             loops.append(shutdown_server.stop_pods_on_sigterm())
         if oom.is_needed(self.node_state.features):
-            loops.append(oom.OomKiller(self.runtime, self.cache, self.layout, self.workers.pods).run())
+            killer = oom.OomKiller(self.runtime, self.cache, self.layout, self.workers.pods, self.events.event)
+            loops.append(killer.run())
         if self.cpus is not None:
             loops.append(self.cpus.run())
         if self.shutdown is not None:

@@ -141,6 +141,9 @@ def test_a_limit_that_is_not_enforced_is_not_blamed():
     assert ask(killed).findings[0].rule == "process_out_of_memory"
     ignored = warned(killed, "LimitsNotEnforced", "this pod's memory limits are not enforced")
     assert ask(ignored).findings[0].rule == "exits"
+    _, later = warned(killed, "LimitsNotEnforced", "this pod's cpu limits are not enforced")
+    later["metadata"]["name"] += "-later"
+    assert ask(ignored, later).findings[0].rule == "exits"
 
 
 @pytest.mark.parametrize("operation", ["UPDATE", "CREATE"])

@@ -11,7 +11,6 @@ from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis.facts import logs, podspec
 from minik8s.diagnosis.facts.store import Facts
 from minik8s.diagnosis.model import Ref
-from minik8s.diagnosis.reader import last_event
 
 _NEIGHBOURS = ("Service", "NetworkPolicy", "Deployment", "StatefulSet", "Job")
 _MOST_CHANGES = 3
@@ -61,8 +60,9 @@ class Configuration:
     def limit(self, resource: str) -> str:
         """Return its limit for a resource; empty if it has none, or if the kubelet says that it cannot enforce it."""
         limit = podspec.limit(self.spec, resource)
-        event = last_event(self.facts.warnings(self.obj), "LimitsNotEnforced") if limit else None
-        return "" if event and resource in event.get("message", "") else limit
+        warnings = self.facts.warnings(self.obj) if limit else []
+        messages = (event.get("message", "") for event in warnings if event.get("reason") == "LimitsNotEnforced")
+        return "" if any(resource in message for message in messages) else limit
 
     def references(self, *, optional: bool = False, with_volumes: bool = False) -> list[podspec.Reference]:
         """Return the ConfigMaps, Secrets and keys of its variables, and perhaps of the volumes that it mounts."""
