@@ -14,6 +14,7 @@ import orjson
 
 from minik8s.apiserver.authentication import config
 from minik8s.apiserver.authentication.claims import user_of
+from minik8s.apiserver.authentication.compact import without_whitespace
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.authentication.user import Identity
 from minik8s.apiserver.authentication.verifier import REFETCH_SECONDS, Verifier
@@ -50,6 +51,7 @@ class OpenIdTokens:
         self._issuers = {entry.issuer.url: (entry, Verifier(entry.issuer, algorithms)) for entry in entries}
 
     async def identify(self, token: str, audiences: Sequence[str]) -> Identity | None:
+        token = without_whitespace(token)
         issuer = _issuer_of(token)
         if issuer not in self._issuers:
             return None

@@ -12,6 +12,7 @@ from typing import Any
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object, parse_time
+from minik8s.apiserver.authentication.compact import without_whitespace
 from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, User
 from minik8s.apiserver.cacher import Cacher
 from minik8s.componentbase.tokenkeys import Keys
@@ -149,7 +150,7 @@ class ServiceAccountTokens:
         claims = self._verified.get(token)
         if claims is not None:
             return claims
-        claims = self.keys.claims(token)
+        claims = self.keys.claims(without_whitespace(token))
         if claims is None:
             raise InvalidToken
         issuer = claims.get("iss")
