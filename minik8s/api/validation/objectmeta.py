@@ -98,12 +98,18 @@ def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
 
 
 def carry_over(new: Metadata, old: Metadata) -> None:
-    """Copy the server-managed metadata fields from the stored object, overriding what the client sent."""
-    for field in ("creationTimestamp", "generation", "deletionTimestamp", "deletionGracePeriodSeconds"):
+    """Copy the server-managed metadata fields from the stored object. As upstream, a deletion timestamp that the client
+    adds, or a grace period that it changes, is left for validation to refuse.
+    """
+    for field in ("creationTimestamp", "generation"):
         if field in old:
             new[field] = old[field]
         else:
             new.pop(field, None)
+    if "deletionTimestamp" in old:
+        new["deletionTimestamp"] = old["deletionTimestamp"]
+    if "deletionGracePeriodSeconds" in old:
+        new.setdefault("deletionGracePeriodSeconds", old["deletionGracePeriodSeconds"])
     for field in ("uid", "name", "namespace"):
         if not new.get(field) and old.get(field):
             new[field] = old[field]
