@@ -1,5 +1,5 @@
-"""The NamespaceLifecycle plugin: rejects creation in missing or terminating namespaces, and deletion of system
-namespaces.
+"""The NamespaceLifecycle plugin: rejects writes in missing namespaces, creation in terminating ones, and deletion of
+system namespaces.
 
 Upstream: ``k8s.io/apiserver/pkg/admission/plugin/namespace/lifecycle``.
 """
@@ -16,7 +16,7 @@ LIVE_LOOKUP_SECONDS = 30.0
 
 
 class NamespaceLifecycle(Plugin):
-    handles = frozenset({"CREATE", "DELETE"})
+    handles = frozenset({"CREATE", "UPDATE", "DELETE"})
 
     def __init__(self, cacher: Cacher, store: Store) -> None:
         self._namespaces = resources.lookup("", "v1", "namespaces")
@@ -37,7 +37,8 @@ class NamespaceLifecycle(Plugin):
         # An access review refers to a namespace but is not stored in it.
         if not attributes.resource.stored and attributes.resource.kind != "Binding":
             return
-        await self._require_active_namespace(attributes)
+        if attributes.operation == "CREATE" or self._cache.get(attributes.namespace) is None:
+            await self._require_active_namespace(attributes)
 
     def _reject_protected_namespace(self, attributes: Attributes) -> None:
         if attributes.name in IMMORTAL:
@@ -54,7 +55,7 @@ class NamespaceLifecycle(Plugin):
         return False
 
     async def _require_active_namespace(self, attributes: Attributes) -> None:
-        """Raise 404 if the request's namespace does not exist, and 403 if it is terminating."""
+        """Raise 404 if the request's namespace does not exist, and 403 for a create in a terminating one."""
         name = attributes.namespace
         entry = self._cache.get(name)
         if entry is None or self._was_recently_deleted(name):
@@ -68,7 +69,7 @@ class NamespaceLifecycle(Plugin):
             return  # the common case, without decoding
         else:
             namespace = self._cache.codec.decode_body(entry.body)
-        if (namespace.get("status") or {}).get("phase") != "Terminating":
+        if attributes.operation != "CREATE" or (namespace.get("status") or {}).get("phase") != "Terminating":
             return
 
         text = f"unable to create new content in namespace {name} because it is being terminated"
