@@ -37,7 +37,7 @@ class Attributes:
         subresource: str = "",
         verb: str = "",
         dry_run: bool = False,
-        options: Any = None,
+        options: Object | None = None,
         warnings: list[str] | None = None,
         annotations: dict[str, str] | None = None,
         waits: list[float] | None = None,
@@ -55,7 +55,7 @@ class Attributes:
         """Such as ``pods`` or ``pods/binding``. A custom resource includes its group, to avoid name clashes."""
         self.verb = verb or operation.lower()  # tells a patch from an update
         self.dry_run = dry_run
-        self.options = options  # ``DeleteOptions``, or the ``Options`` of another write
+        self.options = options  # the fields of ``CreateOptions``, ``UpdateOptions`` or ``DeleteOptions``
         self.needs_reinvocation = False  # a webhook or policy changed the object
         self.is_reinvocation = False
         self.reinvocation_state: dict[str, Any] | None = None  # by plugin

@@ -84,7 +84,7 @@ class Criteria:
         objects always match.
         """
         name = namespace_of(attributes)
-        if self._namespaces.empty or not name:
+        if self._namespaces.empty or not (name or _is_namespace(attributes.resource)):
             return True
         is_write = attributes.operation in ("CREATE", "UPDATE") and not attributes.subresource
         if is_write and _is_namespace(attributes.resource):
@@ -116,11 +116,10 @@ def is_exempt(resource: Resource) -> bool:
 
 
 def namespace_of(attributes: Attributes) -> str:
-    """Return the request's namespace; for a Namespace object that is its own name, as upstream."""
+    """Return the request's namespace; for a Namespace object that is its own name, unless the server generates it."""
     if not _is_namespace(attributes.resource):
         return attributes.namespace if attributes.resource.namespaced else ""
-    metadata = (attributes.obj or {}).get("metadata") or {}
-    return attributes.name or metadata.get("name") or metadata.get("generateName") or ""
+    return attributes.namespace if attributes.operation == "CREATE" else attributes.name
 
 
 def _is_namespace(resource: Resource) -> bool:

@@ -16,7 +16,8 @@ from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import create_object, object_response, set_namespace
 from minik8s.apiserver.handlers.decode import Options
-from minik8s.apiserver.handlers.update import CheckCreate, Prepare, admitted_update, check_name
+from minik8s.apiserver.handlers.update import CheckCreate, Prepare, UpdateAdmission, check_name
+from minik8s.apiserver.registry.unstructured import decode_unpruned
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 from minik8s.apiserver.timeslice import sliced
@@ -47,20 +48,28 @@ async def apply(
     config = await read_configuration(request, options)
     key = endpoint.key(info.namespace, info.name)
     warning_count = len(request.warnings)
+    admission = UpdateAdmission(request, endpoint, chain, prepare, options, applied=True)
 
     async def modify(current: Object) -> Object:
         del request.warnings[warning_count:]  # from an attempt that lost a race
         new = await sliced(_merge, request, endpoint, current, config, options)
-        return await admitted_update(request, endpoint, chain, new, current, prepare, options, has_managed_fields=True)
+        return await admission.admit(new, current)
 
     for attempt in range(_ATTEMPTS):
         try:
             updated = await commit.update(
-                endpoint, key, info.name, modify, dry_run=options.dry_run, lease=lease, shed=False
+                endpoint,
+                key,
+                info.name,
+                modify,
+                validate=admission.validate,
+                dry_run=options.dry_run,
+                lease=lease,
+                shed=False,
             )
             return await sliced(object_response, request, endpoint, updated)
-        except StatusError as error:
-            if error.code != 404 or check_create is None:
+        except commit.Missing:
+            if check_create is None:
                 raise
 
         new = await sliced(_merge, request, endpoint, None, config, options)
@@ -116,8 +125,9 @@ def _merge(request: Request, endpoint: Endpoint, live: Object | None, config: Ob
     if live is not None:
         live = copy_of(endpoint.to_served(live))  # the merged object shares parts with it
     merged = fields.apply(live, config, options.manager, force=options.force)
+    resource = endpoint.resource
     try:
-        new = decode_typed(merged, endpoint.resource).obj
+        new = decode_typed(merged, resource).obj if resource.definition is None else decode_unpruned(merged, resource)
     except DecodeError as error:
         metadata = config.get("metadata") or {}
         identity = f"{metadata.get('namespace') or ''}/{metadata.get('name') or ''}; {fields.gvk}"

@@ -19,6 +19,8 @@ from minik8s.util.formats import jsonvalue
 
 #: Computes the new object from the current one, which it must not change.
 Modify = Callable[[Object], Awaitable[Object]]
+#: Runs validating admission on the object to store, once it has its addresses and ports. It may prune the object.
+Validate = Callable[[Object], Awaitable[None]]
 
 #: A write that loses this many races in a row fails with 409.
 MAX_RACES = 100
@@ -26,7 +28,23 @@ MAX_RACES = 100
 MAX_ALLOCATIONS = 16
 
 
-async def create(endpoint: Endpoint, key: str, obj: Object, *, lease: int = 0, dry_run: bool = False) -> Object:
+class Missing(StatusError):
+    """The 404 for the object to update. Admission can give 404 too, which does not mean that it may be created."""
+
+    def __init__(self, endpoint: Endpoint, name: str) -> None:
+        error = endpoint.not_found(name)
+        super().__init__(error.code, error.reason, error.message, error.details)
+
+
+async def create(
+    endpoint: Endpoint,
+    key: str,
+    obj: Object,
+    *,
+    validate: Validate | None = None,
+    lease: int = 0,
+    dry_run: bool = False,
+) -> Object:
     """Write a new object and return it with its resourceVersion. Raises 409 if it already exists."""
     name = obj["metadata"]["name"]
     storage_key = endpoint.storage_key(key)
@@ -36,6 +54,8 @@ async def create(endpoint: Endpoint, key: str, obj: Object, *, lease: int = 0, d
         if endpoint.allocate is not None:
             obj = copy_of(unallocated)  # discard the allocation of an earlier attempt
             extra_keys = await endpoint.allocate(obj, None)
+        if validate is not None:
+            await validate(obj)
         if dry_run:
             if await endpoint.read_from_store(key) is not None:
                 raise errors.already_exists(endpoint.resource, name)
@@ -77,17 +97,21 @@ async def update(
     name: str,
     modify: Modify,
     *,
+    validate: Validate | None = None,
     dry_run: bool = False,
     lease: int = 0,
     shed: bool = True,
+    min_revision: int = 0,
 ) -> Object:
-    """Update an object with ``modify`` and return the result. Raises 404 if it does not exist.
+    """Update an object with ``modify`` and return the result. Raises ``Missing`` if it does not exist.
 
-    ``modify`` may run several times. If it changes nothing, nothing is written. A terminating object that loses its
-    last finalizer is deleted instead. With ``shed``, an object that is too large is retried without
-    ``managedFields``.
+    ``modify`` and ``validate`` may run several times. If nothing changes, nothing is written. A terminating object that
+    loses its last finalizer is deleted instead. With ``shed``, an object that is too large is retried without
+    ``managedFields``. A cached object older than ``min_revision`` is known to be stale, and is not tried.
     """
     entry = None if dry_run else endpoint.cache.get(key)  # no swap would show a dry run that the cache is stale
+    if entry is not None and entry.revision < min_revision:
+        entry = None
     if entry is not None:
         current = await sliced(endpoint.decode_entry, entry)
         revision = entry.revision
@@ -96,8 +120,13 @@ async def update(
     is_from_store = entry is None
     for _ in range(MAX_RACES):
         rejection: StatusError | None = None
+        extra_keys: ExtraKeys | None = None
         try:
             new = await modify(current)
+            if endpoint.allocate is not None and new is not current:
+                extra_keys = await endpoint.allocate(new, current)
+            if validate is not None:
+                await validate(new)
             is_unchanged = _is_unchanged(new, current)
         except StatusError as error:
             rejection = error
@@ -114,10 +143,12 @@ async def update(
         if is_noop and not await is_outdated(endpoint, key, new):
             return new
         try:
-            return await _write(endpoint, key, new, current, revision, dry_run=dry_run, lease=lease, shed=shed)
+            return await _write(
+                endpoint, key, new, current, revision, extra_keys, dry_run=dry_run, lease=lease, shed=shed
+            )
         except RevisionConflict as conflict:
             if conflict.current is None:
-                raise endpoint.not_found(name) from None
+                raise Missing(endpoint, name) from None
             revision = conflict.current.revision
             current = await sliced(endpoint.decode_value, conflict.current.value, revision)
             is_from_store = True
@@ -132,14 +163,12 @@ async def _write(
     new: Object,
     old: Object,
     revision: int,
+    extra_keys: ExtraKeys | None,
     *,
     dry_run: bool,
     lease: int,
     shed: bool,
 ) -> Object:
-    extra_keys: ExtraKeys | None = None
-    if endpoint.allocate is not None:
-        extra_keys = await endpoint.allocate(new, old)
     if should_delete_during_update(endpoint, new, old):
         if not dry_run:
             # What the update has allocated is shown in the response, as upstream does, but never taken.
@@ -189,7 +218,7 @@ async def is_outdated(endpoint: Endpoint, key: str, obj: Object) -> bool:
 async def _read_existing(endpoint: Endpoint, key: str, name: str) -> tuple[Object, int]:
     stored = await endpoint.read_from_store(key)
     if stored is None:
-        raise endpoint.not_found(name)
+        raise Missing(endpoint, name)
     return stored
 
 

@@ -14,7 +14,7 @@ from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.queryoptions import TableOptions
 from minik8s.apiserver.handlers.read import body_response, protobuf_form
-from minik8s.apiserver.registry import unsupported
+from minik8s.apiserver.registry import unstructured, unsupported
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import PROTOBUF, Response, json_response
 from minik8s.apiserver.timeslice import sliced
@@ -50,37 +50,43 @@ async def create_object(
     strategy = endpoint.strategy
     info = request.info
     set_namespace(obj, endpoint, info.namespace)
-    metadata = obj["metadata"]
-    sent_version = metadata.pop("resourceVersion", "")
-    has_resource_version = _is_resource_version(sent_version)
-    for field in _SYSTEM_FIELDS:
-        metadata.pop(field, None)
-    name_is_generated = bool(metadata.get("generateName")) and not metadata.get("name")
+    wipe_system_fields(obj)
     await sliced(strategy.default, obj)
     dedup_owner_references(request, obj)
     if not applied:
         obj = await sliced(endpoint.with_managed_fields, None, obj, options.manager)
-        metadata = obj["metadata"]
+    sent_name = obj["metadata"].get("name") or ""
+    namespace = sent_name if endpoint.resource.storage_prefix == "namespaces" else info.namespace
     attributes = Attributes(
         "CREATE", endpoint.resource, obj, None, request.user,
-        namespace=info.namespace, name=metadata.get("name") or "", dry_run=options.dry_run, options=options,
+        namespace=namespace, name=sent_name, dry_run=options.dry_run, options=options.sent,
         verb=info.verb, warnings=request.warnings, annotations=request.annotations, waits=request.waits,
     )  # fmt: skip
     await chain.admit(attributes)
     metadata = obj["metadata"]
+    sent_version = metadata.pop("resourceVersion", "")
+    has_resource_version = bool(resource_version_number(sent_version))
+    name_is_generated = bool(metadata.get("generateName")) and not metadata.get("name")
     dedup_owner_references(request, obj, admitted=True)
     request.warnings += strategy.preparation_warnings(obj)
-    for attempt in range(_NAME_ATTEMPTS):
-        if name_is_generated and attempt:
-            metadata.pop("name", None)
-        await sliced(strategy.before_create, obj)
+
+    async def validate(allocated: Object) -> None:
+        request.warnings += await sliced(endpoint.warnings, allocated)
+        attributes.obj = allocated
         await chain.validate(attributes)
         if has_resource_version and not options.dry_run:  # upstream's storage layer checks this, after admission
             raise errors.bad_request("resourceVersion should not be set on objects to be created")
+        await prune_computed(attributes, applied=applied)
+
+    for attempt in range(_NAME_ATTEMPTS):
+        metadata = obj["metadata"]  # pruning replaces it
+        if name_is_generated and attempt:
+            metadata.pop("name", None)
+        await sliced(strategy.before_create, obj)
         name = metadata["name"]
         key = endpoint.key(info.namespace, name)
         try:
-            created = await commit.create(endpoint, key, obj, lease=lease, dry_run=options.dry_run)
+            created = await commit.create(endpoint, key, obj, validate=validate, lease=lease, dry_run=options.dry_run)
         except StatusError as error:
             if error.reason != "AlreadyExists":
                 raise
@@ -90,17 +96,27 @@ async def create_object(
             raise await _describe_name_conflict(endpoint, key, conflict) from None
         if has_resource_version:  # a dry run, in which no store replaces it
             created["metadata"]["resourceVersion"] = sent_version
-        request.warnings += await sliced(endpoint.warnings, created)
         request.warnings += unsupported.warnings(endpoint.resource, created, status=True)  # fields without effect here
         return created
     raise errors.generate_name_conflict(endpoint.resource, metadata["name"])
 
 
-def _is_resource_version(text: str) -> bool:
-    """Return whether the text is a valid resourceVersion. A new object must not have one; other text is ignored, as
-    upstream.
-    """
-    return text.isascii() and text.isdigit() and len(text) <= _VERSION_DIGITS and int(text) > 0
+async def prune_computed(attributes: Attributes, *, applied: bool) -> None:
+    """Prune an admitted custom resource if an apply or a mutation has computed it. A request's body is pruned already."""
+    is_computed = applied or attributes.needs_reinvocation
+    if is_computed and attributes.obj is not None and attributes.resource.definition is not None:
+        await sliced(unstructured.prune, attributes.obj, attributes.resource)
+
+
+def resource_version_number(text: str) -> int:
+    """Return the revision that a resourceVersion names, or 0 if it is no number."""
+    return int(text) if text.isascii() and text.isdigit() and len(text) <= _VERSION_DIGITS else 0
+
+
+def wipe_system_fields(obj: Object) -> None:
+    """Remove from a new object the metadata that only the server may set."""
+    for field in _SYSTEM_FIELDS:
+        obj["metadata"].pop(field, None)
 
 
 async def _describe_name_conflict(endpoint: Endpoint, key: str, error: StatusError) -> StatusError:

@@ -64,6 +64,8 @@ class Options(NamedTuple):
     """The field manager: ``fieldManager``, or else the client's name from its User-Agent."""
     force: bool = False
     """Whether an apply takes over conflicting fields."""
+    sent: Object | None = None
+    """The options that admission sees: those in the query, without defaults."""
 
 
 def options(request: Request, *, applying: bool = False) -> Options:
@@ -90,7 +92,11 @@ def options(request: Request, *, applying: bool = False) -> Options:
     if field_errors:
         raise options_invalid(_options_kind(request), field_errors)
     return Options(
-        "All" in dry_run, validation or "Warn", manager or manager_from_agent(agent), applying and bool(query.force)
+        dry_run="All" in dry_run,
+        validation=validation or "Warn",
+        manager=manager or manager_from_agent(agent),
+        force=applying and bool(query.force),
+        sent={name: value for name, value in (("fieldManager", manager), ("fieldValidation", validation)) if value},
     )
 
 

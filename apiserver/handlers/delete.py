@@ -7,19 +7,20 @@ Upstream: ``rest.BeforeDelete`` and the generic registry's ``Delete``.
 """
 
 import asyncio
-from typing import Any
+from collections import deque
+from typing import Any, NamedTuple
 
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, parse_json, parse_yaml
 from minik8s.apiserver.admission.chain import Attributes, Chain
-from minik8s.apiserver.encoding.negotiation import require_acceptable
+from minik8s.apiserver.encoding.negotiation import negotiate, require_acceptable
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import object_response
 from minik8s.apiserver.handlers.listbody import encode_list
-from minik8s.apiserver.handlers.queryoptions import DeleteOptions
+from minik8s.apiserver.handlers.queryoptions import DeleteOptions, TableOptions
 from minik8s.apiserver.handlers.read import listing
 from minik8s.apiserver.handlers.selection import select
 from minik8s.apiserver.request import Request
@@ -61,7 +62,8 @@ _ORPHANED_PODS_WARNING = (
     "child pods are preserved by default when jobs are deleted; "
     "set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning"
 )
-_UNSAFE_DELETION = "ignoreStoreReadErrorWithClusterBreakingPotential"
+UNSAFE_DELETION = "ignoreStoreReadErrorWithClusterBreakingPotential"
+_OPTIONS = ("gracePeriodSeconds", "preconditions", "orphanDependents", "propagationPolicy", "dryRun", UNSAFE_DELETION)
 _POLICIES = ("Orphan", "Background", "Foreground")
 #: How many objects of a collection are deleted concurrently.
 _WORKERS = 16
@@ -81,32 +83,40 @@ async def delete(request: Request, endpoint: Endpoint, chain: Chain) -> Response
 
 
 async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) -> Response:
-    """Delete the selected objects and respond with their list, as upstream does."""
-    info = request.info
-    require_acceptable(request.header(b"accept"), collection=True)
+    """Delete the selected objects and respond with their list.
+
+    As upstream, they are admitted in order, and the first refusal spares all later ones. Only the writes overlap.
+    """
+    form = negotiate(request.header(b"accept"), collection=True)
     options = await read_options(request)
     dry_run = decode.dry_run(request, options)
     _warn_of_orphans(request, endpoint, options)
     selected = await listing(request, endpoint, select(request, endpoint.strategy))
-    targets = await sliced(_metadata_of, endpoint, selected.bodies)
-    semaphore = asyncio.Semaphore(_WORKERS)
+    remaining = deque(await sliced(_metadata_of, endpoint, selected.bodies))
+    turn = asyncio.Lock()
 
-    async def delete_one(metadata: Object) -> None:
-        async with semaphore:
+    async def delete_remaining() -> None:
+        while True:
             try:
-                await delete_object(
-                    request, endpoint, chain, metadata.get("namespace", info.namespace), metadata["name"],
-                    dict(options), dry_run=dry_run,
-                )  # fmt: skip
+                async with turn:
+                    if not remaining:
+                        return
+                    target = remaining.popleft()
+                    namespace = target.get("namespace", "")
+                    deletion = _Deletion(request, endpoint, chain, namespace, target["name"], options, dry_run=dry_run)
+                    plan = await deletion.plan()
+                await deletion.commit(plan)
             except StatusError as error:
                 if error.code != 404:
+                    remaining.clear()
                     raise
 
-    results = await asyncio.gather(*map(delete_one, targets), return_exceptions=True)
-    for result in results:
+    workers = [delete_remaining() for _ in range(min(len(remaining), _WORKERS))]
+    for result in await asyncio.gather(*workers, return_exceptions=True):
         if isinstance(result, BaseException):
             raise result
-    return Response(await encode_list(endpoint.plain, selected.bodies, selected.metadata, pretty=wants_pretty(request)))
+    json_form = endpoint.form(form, TableOptions.from_request(request).include_object if form.as_kind else "")
+    return Response(await encode_list(json_form, selected.bodies, selected.metadata, pretty=wants_pretty(request)))
 
 
 def _metadata_of(endpoint: Endpoint, bodies: list[bytes]) -> list[Object]:
@@ -130,9 +140,11 @@ async def read_options(request: Request) -> Object:
         options = await sliced(_parse_options, raw, media)
     else:
         options = DeleteOptions.from_request(request).model_dump(by_alias=True, exclude_defaults=True)
+        if preconditions := {field: options.pop(field) for field in ("uid", "resourceVersion") if field in options}:
+            options["preconditions"] = preconditions
     check_options(options)
-    if options.get(_UNSAFE_DELETION):
-        request.warnings.append(f"{_UNSAFE_DELETION}: not supported in this cluster: this is an ordinary deletion")
+    if options.get(UNSAFE_DELETION):
+        request.warnings.append(f"{UNSAFE_DELETION}: not supported in this cluster: this is an ordinary deletion")
     return options
 
 
@@ -143,12 +155,14 @@ def _parse_options(raw: bytes, media: str) -> Any:
         value, _ = parse_json(raw) if media == decode.JSON else parse_yaml(raw)
     except DecodeError as error:
         raise errors.bad_request(f"couldn't get version/kind; {error}") from None
+    if value is None:
+        return {}
     if not isinstance(value, dict):
         raise errors.bad_request("couldn't get version/kind; json parse error: DeleteOptions has to be an object")
     kind = value.get("kind")
     if kind not in (None, "", "DeleteOptions"):
         raise errors.bad_request(f"decoded object cannot be converted to DeleteOptions: {kind}")
-    return {k: v for k, v in value.items() if v is not None}
+    return {k: v for k, v in value.items() if v is not None and k in _OPTIONS}
 
 
 def check_options(options: Object) -> None:
@@ -196,58 +210,118 @@ async def delete_object(
     dry_run: bool,
 ) -> tuple[Object, bool]:
     """Delete one object or mark it for deletion; return its last state and whether it was removed."""
-    key = endpoint.key(namespace, name)
-    entry = endpoint.cache.get(key)
-    stored: tuple[Object, int] | None
-    if entry is not None:
-        stored = await sliced(endpoint.decode_entry, entry), entry.revision
-    else:
-        stored = await endpoint.read_from_store(key)
+    deletion = _Deletion(request, endpoint, chain, namespace, name, options, dry_run=dry_run)
+    return await deletion.commit(await deletion.plan())
 
-    is_from_store = entry is None
-    for _ in range(commit.MAX_RACES):
-        if stored is None:
-            raise endpoint.not_found(name)
-        current, revision = stored
+
+class _Plan(NamedTuple):
+    """An admitted deletion: ``current`` at ``revision`` becomes ``new``, and goes at once if ``removed``."""
+
+    current: Object
+    revision: int
+    new: Object
+    removed: bool
+    is_from_store: bool
+
+
+class _Deletion:
+    """The deletion of one object. ``plan`` writes nothing; ``commit`` plans again if the object has changed since."""
+
+    def __init__(
+        self,
+        request: Request,
+        endpoint: Endpoint,
+        chain: Chain,
+        namespace: str,
+        name: str,
+        options: Object,
+        *,
+        dry_run: bool,
+    ) -> None:
+        self._request = request
+        self._endpoint = endpoint
+        self._chain = chain
+        self._key = endpoint.key(namespace, name)
+        self._name = name
+        self._options = options
+        self._dry_run = dry_run
+
+    async def plan(self) -> _Plan:
+        """Run preconditions and admission on the cached object, or on the stored one if they refuse a stale one."""
+        endpoint = self._endpoint
+        entry = endpoint.cache.get(self._key)
+        if entry is None:
+            return await self._plan(await endpoint.read_from_store(self._key))
         try:
-            new, removed = await _plan_deletion(request, endpoint, chain, current, options, dry_run=dry_run)
+            return await self._plan((await sliced(endpoint.decode_entry, entry), entry.revision), is_from_store=False)
         except StatusError:
-            # A stale cache may have caused the error; try again if the store has another revision.
-            if is_from_store:
+            stored = await endpoint.read_from_store(self._key)
+            if stored is not None and stored[1] == entry.revision:
                 raise
-            stored = await endpoint.read_from_store(key)
-            is_from_store = True
-            if stored is not None and stored[1] == revision:
-                raise
-            continue
+        return await self._plan(stored)
 
-        if dry_run or (not removed and await _is_noop(endpoint, key, new, current)):
-            if not is_from_store:  # no swap will show whether the cache was stale
-                stored = await endpoint.read_from_store(key)
-                is_from_store = True
-                if stored is None or stored[1] != revision:
-                    continue
-            return new, removed
-
-        try:
-            storage_key = endpoint.storage_key(key)
-            if removed and _grace_period(new) != _grace_period(current):
-                # As upstream, watchers see a pod marked before it goes, even without a grace period.
-                revision = await endpoint.store.replace(storage_key, endpoint.encode(new), revision)
-                revision = await _remove_marked(endpoint, storage_key, new, revision)
-            elif removed:
-                also = endpoint.release(current) if endpoint.release is not None else ()
-                revision = await endpoint.store.delete(storage_key, revision, also=also)
+    async def commit(self, plan: _Plan) -> tuple[Object, bool]:
+        """Write the plan; return the object's last state and whether it was removed."""
+        endpoint = self._endpoint
+        for _ in range(commit.MAX_RACES):
+            if self._dry_run or (not plan.removed and await _is_noop(endpoint, self._key, plan.new, plan.current)):
+                if plan.is_from_store:
+                    return plan.new, plan.removed
+                stored = await endpoint.read_from_store(self._key)  # no swap will show whether the cache was stale
+                if stored is not None and stored[1] == plan.revision:
+                    return plan.new, plan.removed
             else:
-                revision = await endpoint.store.replace(storage_key, endpoint.encode(new), revision)
-        except RevisionConflict as conflict:
-            value = conflict.current
-            stored = None if value is None else (endpoint.decode_value(value.value, value.revision), value.revision)
-            is_from_store = True
-            continue
-        new["metadata"]["resourceVersion"] = str(revision)
-        return new, removed
-    raise errors.conflict(endpoint.resource, name)
+                try:
+                    plan.new["metadata"]["resourceVersion"] = str(await self._write(plan))
+                    return plan.new, plan.removed
+                except RevisionConflict as conflict:
+                    value = conflict.current
+                stored = None if value is None else (endpoint.decode_value(value.value, value.revision), value.revision)
+            plan = await self._plan(stored)
+        raise errors.conflict(endpoint.resource, self._name)
+
+    async def _write(self, plan: _Plan) -> int:
+        endpoint = self._endpoint
+        storage_key = endpoint.storage_key(self._key)
+        if plan.removed and _grace_period(plan.new) == _grace_period(plan.current):
+            also = endpoint.release(plan.current) if endpoint.release is not None else ()
+            return await endpoint.store.delete(storage_key, plan.revision, also=also)
+        revision = await endpoint.store.replace(storage_key, endpoint.encode(plan.new), plan.revision)
+        # As upstream, watchers see a pod marked before it goes, even without a grace period.
+        return await _remove_marked(endpoint, storage_key, plan.new, revision) if plan.removed else revision
+
+    async def _plan(self, stored: tuple[Object, int] | None, *, is_from_store: bool = True) -> _Plan:
+        endpoint = self._endpoint
+        if stored is None:
+            raise endpoint.not_found(self._name)
+        current, revision = stored
+        check_preconditions(endpoint, current["metadata"], self._options.get("preconditions") or {})
+        new, removed = await sliced(_next_state, endpoint, current, self._options)
+        if new is not current:  # as upstream, a deletion that is already under way is not admitted again
+            await self._admit(current, new)
+        return _Plan(current, revision, new, removed, is_from_store)
+
+    async def _admit(self, current: Object, new: Object) -> None:
+        request = self._request
+        attributes = Attributes(
+            "DELETE", self._endpoint.resource, None, current, request.user,
+            namespace=meta.namespace(current), name="" if request.info.verb == "deletecollection" else self._name,
+            dry_run=self._dry_run, options=self._effective_options(current, new), verb=request.info.verb,
+            warnings=request.warnings, annotations=request.annotations, waits=request.waits,
+        )  # fmt: skip
+        await self._chain.admit(attributes)
+        await self._chain.validate(attributes)
+
+    def _effective_options(self, current: Object, new: Object) -> Object:
+        """Return the options with what upstream's registry fills in before admission sees them."""
+        options = dict(self._options)
+        if options.get("gracePeriodSeconds", 0) < 0:
+            options["gracePeriodSeconds"] = 1
+        if self._endpoint.resource.storage_prefix == "pods" and not meta.is_deleting(current):
+            options["gracePeriodSeconds"] = _grace_period(new)
+        if self._endpoint.resource.group_resource in _OWN_PRECONDITIONS:
+            options["preconditions"] = {**options.get("preconditions", {}), "uid": meta.uid(current)}
+        return options
 
 
 async def _is_noop(endpoint: Endpoint, key: str, new: Object, current: Object) -> bool:
@@ -273,20 +347,12 @@ async def _remove_marked(endpoint: Endpoint, storage_key: str, marked: Object, r
         return revision  # any other write has completed the deletion
 
 
-async def _plan_deletion(
-    request: Request, endpoint: Endpoint, chain: Chain, current: Object, options: Object, *, dry_run: bool
-) -> tuple[Object, bool]:
-    """Run preconditions and admission for a deletion; return the object's next state and whether to remove it now."""
+def _next_state(endpoint: Endpoint, current: Object, options: Object) -> tuple[Object, bool]:
+    """Return an object as a deletion leaves it, and whether to remove it now. It is ``current`` itself if the deletion
+    can only wait for an earlier one.
+    """
     metadata = current["metadata"]
-    check_preconditions(endpoint, metadata, options.get("preconditions") or {})
-    attributes = Attributes(
-        "DELETE", endpoint.resource, None, current, request.user,
-        namespace=metadata.get("namespace", ""), name=metadata["name"], dry_run=dry_run, options=options,
-        verb=request.info.verb, warnings=request.warnings, annotations=request.annotations, waits=request.waits,
-    )  # fmt: skip
-    await chain.admit(attributes)
-    await chain.validate(attributes)
-    new = await sliced(copy_of, current)
+    new = copy_of(current)
     endpoint.strategy.before_delete(new)
     if endpoint.resource.storage_prefix == "namespaces":
         if not metadata.get("deletionTimestamp"):

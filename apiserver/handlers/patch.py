@@ -25,7 +25,7 @@ from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import apply, commit, decode
 from minik8s.apiserver.handlers.create import object_response, set_namespace
 from minik8s.apiserver.handlers.decode import Options
-from minik8s.apiserver.handlers.update import CheckCreate, Prepare, admitted_update, check_name
+from minik8s.apiserver.handlers.update import CheckCreate, Prepare, UpdateAdmission, check_name
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 from minik8s.apiserver.timeslice import sliced
@@ -57,6 +57,7 @@ async def patch_object(
     parsed_patch = await read_patch(request, schema_for(endpoint.resource), options)
     key = endpoint.key(info.namespace, info.name)
     warning_count = len(request.warnings)
+    admission = UpdateAdmission(request, endpoint, chain, prepare, options)
 
     async def modify(current: Object) -> Object:
         del request.warnings[warning_count:]  # from an attempt that lost a race
@@ -64,9 +65,11 @@ async def patch_object(
         new = endpoint.to_stored(patched)
         set_namespace(new, endpoint, info.namespace)
         check_name(new, info.name)
-        return await admitted_update(request, endpoint, chain, new, current, prepare, options)
+        return await admission.admit(new, current)
 
-    updated = await commit.update(endpoint, key, info.name, modify, dry_run=options.dry_run, lease=lease)
+    updated = await commit.update(
+        endpoint, key, info.name, modify, validate=admission.validate, dry_run=options.dry_run, lease=lease
+    )
     return await sliced(object_response, request, endpoint, updated)
 
 

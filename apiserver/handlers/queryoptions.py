@@ -106,10 +106,12 @@ class WriteOptions(QueryOptions):
 
 
 class DeleteOptions(QueryOptions):
-    """The options of a delete that has no body."""
+    """The options of a delete that has no body. ``uid`` and ``resource_version`` are its preconditions."""
 
     grace_period_seconds: GoInt = None
-    propagation_policy: str = ""
+    uid: str = ""
+    resource_version: str = ""
+    propagation_policy: str | None = None
     orphan_dependents: GoBool | None = None
     ignore_store_read_error_with_cluster_breaking_potential: GoBool = False
 

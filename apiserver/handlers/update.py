@@ -3,13 +3,19 @@
 from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery import errors
-from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Chain
 from minik8s.apiserver.encoding.negotiation import require_acceptable
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
-from minik8s.apiserver.handlers.create import create_object, dedup_owner_references, object_response, set_namespace
+from minik8s.apiserver.handlers.create import (
+    create_object,
+    dedup_owner_references,
+    object_response,
+    prune_computed,
+    resource_version_number,
+    set_namespace,
+)
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.request import Request
@@ -50,7 +56,10 @@ async def update(
         dedup_owner_references(request, obj)
         return obj
 
-    sent: Object | None = await read()
+    first = await read()
+    sent: Object | None = first
+    revision = resource_version_number(first["metadata"].get("resourceVersion") or "")
+    admission = UpdateAdmission(request, endpoint, chain, prepare, options)
 
     async def modify(current: Object) -> Object:
         nonlocal sent
@@ -58,12 +67,15 @@ async def update(
         new = sent or await read()
         sent = None
         check_uid(endpoint, new, current)
-        return await admitted_update(request, endpoint, chain, new, current, prepare, options)
+        return await admission.admit(new, current)
 
     try:
-        updated = await commit.update(endpoint, key, info.name, modify, dry_run=options.dry_run, lease=lease)
-    except StatusError as error:
-        if error.code != 404 or check_create is None or not endpoint.strategy.allow_create_on_update:
+        updated = await commit.update(
+            endpoint, key, info.name, modify,
+            validate=admission.validate, dry_run=options.dry_run, lease=lease, min_revision=revision,
+        )  # fmt: skip
+    except commit.Missing:
+        if check_create is None or not endpoint.strategy.allow_create_on_update:
             raise
         new = sent or await read()
         check_uid(endpoint, new, {"metadata": {"namespace": info.namespace, "name": info.name}})
@@ -76,51 +88,80 @@ async def update(
     return await sliced(object_response, request, endpoint, updated)
 
 
-async def admitted_update(
-    request: Request,
-    endpoint: Endpoint,
-    chain: Chain,
-    new: Object,
-    current: Object,
-    prepare: Prepare | None,
-    options: Options,
-    *,
-    has_managed_fields: bool = False,
-) -> Object:
-    """Check the resourceVersion of an updated object, default it, update its ``managedFields``, and run admission and
-    validation. Return the object to store.
+class UpdateAdmission:
+    """The steps between a decoded update and the store, in upstream's order. Each attempt of ``commit.update`` calls
+    ``admit`` and then ``validate``.
 
-    A server-side apply or a write to ``/scale`` already ``has_managed_fields``.
+    ``applied`` means that server-side apply has computed the object, with its ``managedFields``.
     """
-    strategy = endpoint.strategy
+
+    _attributes: Attributes
+
+    def __init__(
+        self,
+        request: Request,
+        endpoint: Endpoint,
+        chain: Chain,
+        prepare: Prepare | None,
+        options: Options,
+        *,
+        applied: bool = False,
+    ) -> None:
+        self._request = request
+        self._endpoint = endpoint
+        self._chain = chain
+        self._prepare = prepare or endpoint.strategy.before_update
+        self._options = options
+        self._applied = applied
+
+    async def admit(self, new: Object, current: Object) -> Object:
+        """Default an updated object, update its ``managedFields``, run mutating admission, and check the result's
+        resourceVersion and fields. Return that result.
+        """
+        request = self._request
+        endpoint = self._endpoint
+        subresource = request.info.subresource
+        if not subresource:
+            endpoint.strategy.keep_stored_defaults(new, current)
+        await sliced(endpoint.strategy.default, new)
+        if not self._applied:
+            new = await sliced(endpoint.with_managed_fields, current, new, self._options.manager, subresource)
+        self._attributes = update_attributes(request, endpoint, new, current, self._options)
+        await self._chain.admit(self._attributes)
+        dedup_owner_references(request, new, admitted=True)
+        check_version(endpoint, new, current)
+        await sliced(self._prepare, new, current)
+        return new
+
+    async def validate(self, new: Object) -> None:
+        """Add the warnings for the object that ``admit`` returned, and run validating admission."""
+        request = self._request
+        endpoint = self._endpoint
+        subresource = request.info.subresource
+        current = self._attributes.old
+        if not subresource:
+            request.warnings += await sliced(endpoint.strategy.warnings, new, current)
+        elif subresource == "status":
+            request.warnings += endpoint.strategy.status_warnings(new)
+        await self._chain.validate(self._attributes)
+        await prune_computed(self._attributes, applied=self._applied)
+
+        # A PUT or an apply states the whole object. A patch or a subresource's write sets only what it changes.
+        partial = bool(subresource) or (request.info.verb == "patch" and not self._applied)
+        request.warnings += unsupported.warnings(
+            endpoint.resource, new, current if partial else None, status=subresource == "status"
+        )
+
+
+def update_attributes(request: Request, endpoint: Endpoint, new: Object, old: Object, options: Options) -> Attributes:
+    """Return what admission sees of an update or patch."""
     info = request.info
-    _check_version(endpoint, new, current)
-    if not info.subresource:
-        strategy.keep_stored_defaults(new, current)
-    await sliced(strategy.default, new)
-    if not has_managed_fields:
-        new = await sliced(endpoint.with_managed_fields, current, new, options.manager, info.subresource)
-    attributes = Attributes(
-        "UPDATE", endpoint.resource, new, current, request.user,
+    return Attributes(
+        "UPDATE", endpoint.resource, new, old, request.user,
         namespace=info.namespace, name=info.name, subresource=info.subresource, dry_run=options.dry_run,
-        verb=info.verb, options=options, warnings=request.warnings, annotations=request.annotations,
+        verb=info.verb, options=options.sent, warnings=request.warnings, annotations=request.annotations,
         waits=request.waits,
     )  # fmt: skip
-    await chain.admit(attributes)
-    dedup_owner_references(request, new, admitted=True)
-    await sliced(prepare or strategy.before_update, new, current)
-    await chain.validate(attributes)
-    if info.subresource in ("", "scale"):
-        request.warnings += await sliced(strategy.warnings, new, current)
-    elif info.subresource == "status":
-        request.warnings += strategy.status_warnings(new)
-
-    # A PUT or an apply states the whole object. A patch or a subresource's write sets only what it changes.
-    partial = bool(info.subresource) or (info.verb == "patch" and not has_managed_fields)
-    request.warnings += unsupported.warnings(
-        endpoint.resource, new, current if partial else None, status=info.subresource == "status"
-    )
-    return new
 
 
 def check_name(obj: Object, name: str) -> None:
@@ -145,7 +186,7 @@ def check_uid(endpoint: Endpoint, new: Object, current: Object) -> None:
         raise errors.conflict(endpoint.resource, stored["name"], why)
 
 
-def _check_version(endpoint: Endpoint, new: Object, current: Object) -> None:
+def check_version(endpoint: Endpoint, new: Object, current: Object) -> None:
     """Raise 409 if the client's resourceVersion is stale. Fill in an empty one or "0" if the kind allows unconditional
     updates.
     """

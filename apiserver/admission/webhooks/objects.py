@@ -1,7 +1,7 @@
 """Converts objects to the version that a webhook matched, and converts its patched result back.
 
 Admission holds objects in the storage version, or in the request's version if the kind has a conversion webhook. A
-webhook sees the version that its rules name; for ``/scale`` it sees a Scale.
+webhook sees the version that its rules name. A subresource's own kind, such as Scale, has only one version.
 """
 
 from typing import Any
@@ -17,22 +17,16 @@ from minik8s.apimachinery.schema import DecodeError, decode_typed
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.webhooks.review import kind_of
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.endpoint import copy_of
+from minik8s.apiserver.registry.unstructured import decode_unpruned
 from minik8s.apiserver.request import MAX_BODY
 
 
 async def versioned(context: Context, row: Resource, subresource: str, obj: Object | None) -> Object | None:
-    """Return a request's object as a webhook must see it: in the API version of the resource ``row``, or as a Scale for
-    the ``scale`` subresource.
-    """
-    if obj is None or "metadata" not in obj:
-        return obj  # no object, or connect options such as PodExecOptions
-    obj = await _converted(context, row, obj)
-    if subresource == "scale":
-        return context.endpoints[row].strategy.scaling.before(obj)
+    """Return a request's object as a webhook must see it: in the API version of the resource ``row``."""
     endpoint = context.endpoints.get(row)
-    if endpoint is None or kind_of(row, subresource)[2] != row.kind:
+    if obj is None or endpoint is None or kind_of(row, subresource)[2] != row.kind:
         return obj
+    obj = await _converted(context, row, obj)
     return {**endpoint.to_served(obj), "apiVersion": row.api_version}
 
 
@@ -66,17 +60,16 @@ async def to_storage_version(
             raise PatchError("the patched document is no object")
         if len(orjson.dumps(document)) > MAX_BODY:
             raise PatchError(f"the patched object is longer than {MAX_BODY} bytes")
-        new, unknown = decode_typed(document, row, kind=kind)
-        if unknown and strict and row.definition is None:
-            raise PatchError("strict decoding error: " + ", ".join(unknown))
+        if row.definition is not None and kind[2] == row.kind:
+            new = decode_unpruned(document, row)
+        else:
+            new, unknown = decode_typed(document, row, kind=kind)
+            if unknown and strict:
+                raise PatchError("strict decoding error: " + ", ".join(unknown))
     except (PatchError, DecodeError, errors.StatusError) as error:
         raise errors.internal(str(error)) from None
     new.setdefault("metadata", {})
-    if attributes.subresource == "scale":
-        scaled = copy_of(old)
-        context.endpoints[attributes.resource].strategy.scaling.write(scaled, new)
-        return scaled
-
+    _restore_managed_fields(attributes, old, new)
     endpoint = context.endpoints.get(row)
     if endpoint is None or kind[2] != row.kind:
         return new
@@ -88,7 +81,6 @@ async def to_storage_version(
     new = {**endpoint.to_stored(new), "apiVersion": old["apiVersion"]}
     endpoint.strategy.default(new)
     _restore_identity(attributes, new)
-    _restore_managed_fields(attributes, old, new)
     return new
 
 
@@ -121,7 +113,7 @@ def _restore_managed_fields(attributes: Attributes, before: Object, new: Object)
     """Restore the previous ``managedFields`` if a mutation made them invalid."""
     original = before["metadata"].get("managedFields") or []
     mutated = new["metadata"].get("managedFields") or []
-    if mutated == original:
+    if not mutated or mutated == original:
         return
     try:
         new["metadata"]["managedFields"] = encode(decode(mutated))
@@ -131,3 +123,5 @@ def _restore_managed_fields(attributes: Attributes, before: Object, new: Object)
             f"mutating admission controller; please fix your requests: {error}"
         )
         new["metadata"]["managedFields"] = original
+    if not new["metadata"]["managedFields"]:
+        del new["metadata"]["managedFields"]

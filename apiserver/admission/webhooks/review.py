@@ -74,15 +74,11 @@ def _resource(resource: Resource) -> Object:
 
 def _options(attributes: Attributes) -> Object | None:
     kind = _OPTIONS.get(attributes.operation)
-    sent = attributes.options
     if kind is None:
         return None
-    options: Object = dict(sent) if isinstance(sent, dict) else {}
-    options.update(kind=kind, apiVersion="meta.k8s.io/v1")
+    options = {**(attributes.options or {}), "kind": kind, "apiVersion": "meta.k8s.io/v1"}
     if attributes.dry_run:
         options["dryRun"] = ["All"]
-    if sent is not None and not isinstance(sent, dict):
-        options.update(fieldManager=sent.manager, fieldValidation=sent.validation)
     return options
 
 
@@ -104,15 +100,19 @@ def parse_response(answer: Any, version: str, uid: str, *, mutating: bool) -> Ad
     if version == "v1":
         _check_envelope(answer, response, uid)
         _check_patch(patch, patch_type, mutating=mutating)
-        if patch and patch_type != "JSONPatch":
-            raise InvalidReview(f"unsupported patch type {quote(patch_type or '')}")
+    allowed = _typed_field(response, "allowed", bool, False)
+    document = _from_base64(patch)
+    # A denial holds whatever its patch is, even for a webhook whose failures are ignored.
+    operations = _decode_patch(document) if allowed and mutating and document else []
+    if operations and version == "v1" and patch_type != "JSONPatch":
+        raise InvalidReview(f"unsupported patch type {quote(patch_type or '')}")
 
     warnings = _typed_field(response, "warnings", list, [])
     annotations = _typed_field(response, "auditAnnotations", dict, {})
     return AdmissionResponse(
-        allowed=_typed_field(response, "allowed", bool, False),
+        allowed=allowed,
         status=_typed_field(response, "status", dict, {}),
-        patch=_decode_patch(patch) if mutating and patch else [],
+        patch=operations,
         warnings=[text for text in warnings if isinstance(text, str)],
         annotations={key: text for key, text in annotations.items() if isinstance(text, str)},
     )
@@ -153,15 +153,25 @@ def _check_patch(patch: str, patch_type: str | None, *, mutating: bool) -> None:
         raise InvalidReview('webhook returned invalid response.patchType of ""')
 
 
-def _decode_patch(patch: str) -> list[Any]:
+def _from_base64(patch: str) -> bytes:
+    """Decode as Go does, which skips line breaks."""
     try:
-        operations, _ = parse_json(base64.b64decode(patch, validate=True))
-    except (ValueError, DecodeError) as error:
+        return base64.b64decode(patch.replace("\r", "").replace("\n", ""), validate=True)
+    except ValueError as error:
+        raise InvalidReview(f"response.patch is no JSON patch: {error}") from None
+
+
+def _decode_patch(document: bytes) -> list[Any]:
+    try:
+        operations, _ = parse_json(document)
+    except DecodeError as error:
         raise InvalidReview(f"response.patch is no JSON patch: {error}") from None
     if operations is None:
         return []
     if not isinstance(operations, list):
         raise InvalidReview("json: cannot unmarshal object into Go value of type jsonpatch.Patch")
+    if not all(operation is None or isinstance(operation, dict) for operation in operations):
+        raise InvalidReview("response.patch is no JSON patch: an operation is not an object")
     return operations
 
 

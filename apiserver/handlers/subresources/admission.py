@@ -9,17 +9,19 @@ from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.request import Request
 
 
-async def admit_created(
-    request: Request, endpoint: Endpoint, context: Context, part: str, name: str, obj: Object, options: Options
-) -> None:
-    """Run admission on an object POSTed to the subresource ``part``, such as a Binding. Plugins may mutate it."""
+async def admit_created(request: Request, context: Context, name: str, obj: Object, options: Options) -> Attributes:
+    """Run mutating admission on an object that is POSTed but not stored, such as a Binding. Return the attributes, with
+    which the caller must run validating admission after its own checks.
+    """
+    info = request.info
+    assert info.resource is not None, "the request was routed to this resource"
     attributes = Attributes(
-        "CREATE", endpoint.resource, obj, None, request.user,
-        namespace=request.info.namespace, name=name, subresource=part, dry_run=options.dry_run, options=options,
-        warnings=request.warnings, annotations=request.annotations, waits=request.waits,
+        "CREATE", info.resource, obj, None, request.user,
+        namespace=info.namespace, name=name, subresource=info.subresource, dry_run=options.dry_run,
+        options=options.sent, warnings=request.warnings, annotations=request.annotations, waits=request.waits,
     )  # fmt: skip
     await context.admission.admit(attributes)
-    await context.admission.validate(attributes)
+    return attributes
 
 
 async def admit_connection(request: Request, endpoint: Endpoint, context: Context, options: Object) -> None:

@@ -6,6 +6,7 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
+from minik8s.apiserver.handlers.create import set_namespace, wipe_system_fields
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.subresources.admission import admit_created
 from minik8s.apiserver.request import Request
@@ -19,6 +20,7 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     info = request.info
     options = decode.options(request)
     binding = await decode.read(request, endpoint.resource, options.validation, kind=_BINDING)
+    set_namespace(binding, endpoint, info.namespace)
     return await bind(request, endpoint, context, binding, info.name, options)
 
 
@@ -27,9 +29,9 @@ async def create_old(request: Request, context: Context) -> Response:
     pods = context.endpoint("", "pods")
     options = decode.options(request)
     binding = await decode.read(request, pods.resource, options.validation, kind=_BINDING)
-    metadata = binding.setdefault("metadata", {})
-    metadata.pop("uid", None)  # as in any create that is not a subresource's
-    return await bind(request, pods, context, binding, metadata.get("name") or "", options)
+    set_namespace(binding, pods, request.info.namespace)
+    wipe_system_fields(binding)  # only the subresource takes the UID as a precondition
+    return await bind(request, pods, context, binding, binding["metadata"].get("name") or "", options)
 
 
 async def bind(
@@ -37,11 +39,12 @@ async def bind(
 ) -> Response:
     """Set the pod's ``spec.nodeName``, and copy the Binding's metadata to it."""
     namespace = request.info.namespace
-    await admit_created(request, endpoint, context, "binding", name, binding, options)
+    attributes = await admit_created(request, context, name, binding, options)
     metadata = binding.get("metadata") or {}
     if metadata.get("name", "") != name:
         raise errors.bad_request("name in URL does not match name in Binding object")
     node = _target_node(binding.get("target") or {})
+    await context.admission.validate(attributes)
     if not name:
         raise errors.bad_request("Name parameter required.")
 

@@ -3,18 +3,21 @@
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.apiserver.admission.chain import Chain
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
-from minik8s.apiserver.handlers.delete import check_options, check_preconditions, delete_object
+from minik8s.apiserver.handlers.create import set_namespace, wipe_system_fields
+from minik8s.apiserver.handlers.delete import UNSAFE_DELETION, check_options, check_preconditions, delete_object
 from minik8s.apiserver.handlers.subresources.admission import admit_created
 from minik8s.apiserver.handlers.subresources.container import find_pod
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 
 _KIND = ("policy", "v1", "Eviction")
+_RESOURCE = Resource(*_KIND, "pods/eviction", "", namespaced=True)
 _DISRUPTED = {
     "type": "DisruptionTarget",
     "status": "True",
@@ -22,6 +25,7 @@ _DISRUPTED = {
     "reason": "EvictionByEvictionAPI",
     "message": "Eviction API: evicting",
 }
+_EXHAUSTED: Object = {"type": "DisruptionAllowed", "status": "False", "reason": "InsufficientPods", "message": ""}
 _MAX_DISRUPTED = 2000
 _RETRY_SECONDS = 10
 #: The deletion that follows an eviction does not go through admission again.
@@ -33,14 +37,17 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     info = request.info
     write_options = decode.options(request)
     eviction = await decode.read(request, endpoint.resource, write_options.validation, kind=_KIND)
-    name = (eviction.get("metadata") or {}).get("name") or info.name
-    if name != info.name:
-        raise errors.bad_request("name in URL does not match name in Eviction object")
-    check_options(eviction.get("deleteOptions") or {})
-    dry_run = decode.dry_run(request, eviction.get("deleteOptions") or {})
-    write_options = write_options._replace(dry_run=dry_run)
-    await admit_created(request, endpoint, context, "eviction", name, eviction, write_options)
+    set_namespace(eviction, endpoint, info.namespace)
+    wipe_system_fields(eviction)
+    name = info.name
+    attributes = await admit_created(request, context, name, eviction, write_options)
+    _check(eviction, name)
     options: Object = eviction.get("deleteOptions") or {}
+    dry_run = decode.dry_run(request, options)
+    if write_options.dry_run and "deleteOptions" in eviction:
+        options = eviction["deleteOptions"] = options | {"dryRun": ["All"]}
+    await context.admission.validate(attributes)
+
     pod = await find_pod(request, endpoint)
     if not _ignores_budgets(pod):
         budget = _budget_of(pod, context)
@@ -53,6 +60,17 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     await delete_object(request, endpoint, _ADMITTED, info.namespace, name, options, dry_run=dry_run)
     body = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
     return json_response(body, request, 201)
+
+
+def _check(eviction: Object, name: str) -> None:
+    """Raise 400 or 422 if an Eviction names another pod or has invalid options."""
+    if eviction["metadata"].get("name") != name:
+        raise errors.bad_request("name in URL does not match name in Eviction object")
+    options = eviction.get("deleteOptions") or {}
+    if options.get(UNSAFE_DELETION):
+        why = "can not be set for pod eviction, try after removing the option"
+        raise errors.invalid(_RESOURCE, name, [errors.invalid_value(f"deleteOptions.{UNSAFE_DELETION}", True, why)])
+    check_options(options)
 
 
 async def _mark_disrupted(endpoint: Endpoint, pod: Object, options: Object) -> None:
@@ -89,7 +107,7 @@ def _budget_of(pod: Object, context: Context) -> Object | None:
             matching.append(budget)
     if len(matching) > 1:
         text = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
-        raise errors.internal(text)
+        raise StatusError(500, "", text)
     return matching[0] if matching else None
 
 
@@ -115,6 +133,8 @@ async def _charge_budget(context: Context, budget: Object, namespace: str, pod: 
         status = new.setdefault("status", {})
         _check_budget(endpoint, new, name)
         status["disruptionsAllowed"] = status.get("disruptionsAllowed", 0) - 1
+        if not status["disruptionsAllowed"]:
+            meta.set_condition(status, _EXHAUSTED | {"observedGeneration": status.get("observedGeneration", 0)})
         status.setdefault("disruptedPods", {})[pod] = meta.now_rfc3339()
         return new
 
@@ -134,9 +154,21 @@ def _check_budget(endpoint: Endpoint, budget: Object, name: str) -> None:
             endpoint.resource, name, "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
         )
     if allowed == 0:
-        desired = status.get("desiredHealthy", 0)
-        healthy = status.get("currentHealthy", 0)
-        raise _blocked_error(f"The disruption budget {name} needs {desired} healthy pods and has {healthy} currently")
+        raise _blocked_error(f"The disruption budget {name} {_why_exhausted(budget)}")
+
+
+def _why_exhausted(budget: Object) -> str:
+    status = budget.get("status") or {}
+    desired = status.get("desiredHealthy", 0)
+    healthy = status.get("currentHealthy", 0)
+    condition = meta.get_condition(budget, "DisruptionAllowed") or {}
+    message = condition.get("message") if condition.get("status") == "False" else ""
+    refusal = "does not allow evicting pods currently"
+    if message and condition.get("reason") == "SyncFailed":
+        return f"{refusal} because it failed sync: {message}"
+    if healthy <= desired:
+        return f"needs {desired} healthy pods and has {healthy} currently"
+    return f"{refusal} ({condition.get('reason')}): {message}" if message else refusal
 
 
 def _blocked_error(why: str, retry_seconds: int = 0) -> StatusError:

@@ -52,12 +52,13 @@ _DEFAULT_PORTS = {"": 80, "http": 80, "https": 443}
 
 async def node(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream | None:
     """Proxy to the node's kubelet, or to another port of the node."""
+    await admit_connection(request, endpoint, context, {"path": request.info.rest})
     scheme, name, port = split_name(request.info.name, "node")
     kubelet = context.kubelets.location(find_node(name, context))
     addresses = await _resolve(kubelet.host, context)
     if port and port != str(kubelet.port):
         hosts = [_check_host(address) for address in addresses]
-        return await _forward(request, endpoint, context, _location(scheme, hosts[0], port))
+        return await _forward(request, _location(scheme, hosts[0], port))
 
     is_hollow = bool(kubelet.headers)  # then the loopback address is this server's choice, not the node's
     allow_loopback = is_hollow or _nodes_are_on_loopback(context)
@@ -65,10 +66,11 @@ async def node(request: Request, endpoint: Endpoint, context: Context) -> Respon
     headers = (*kubelet.headers, (LOOP_HEADER.decode(), "true"))
     # Connect to the address that was checked: a name could resolve differently the next time.
     location = replace(kubelet, host=hosts[0], name=kubelet.host, headers=headers)
-    return await _forward(request, endpoint, context, location)
+    return await _forward(request, location)
 
 
 async def pod(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream | None:
+    await admit_connection(request, endpoint, context, {"path": request.info.rest})
     scheme, name, port = split_name(request.info.name, "pod")
     await endpoint.cacher.consistent()
     target_pod = _lookup(endpoint, request.info.namespace, name)
@@ -78,11 +80,12 @@ async def pod(request: Request, endpoint: Endpoint, context: Context) -> Respons
         ports = [c["ports"][0]["containerPort"] for c in target_pod["spec"].get("containers") or () if c.get("ports")]
         port = str(ports[0]) if ports else ""
     host = _check_pod_host(_pod_ips(target_pod)[0], target_pod, context)
-    return await _forward(request, endpoint, context, _location(scheme, host, port))
+    return await _forward(request, _location(scheme, host, port))
 
 
 async def service(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream | None:
     """Proxy to a random ready pod of the Service. As upstream, endpoints that are not pods are not used."""
+    await admit_connection(request, endpoint, context, {"path": request.info.rest})
     namespace = request.info.namespace
     scheme, name, port = split_name(request.info.name, "service")
     await endpoint.cacher.consistent()
@@ -104,7 +107,7 @@ async def service(request: Request, endpoint: Endpoint, context: Context) -> Res
             backend_pod = _pod_behind(address, namespace, context)
             if backend_pod is not None:
                 host = _check_pod_host(address["ip"], backend_pod, context)
-                return await _forward(request, endpoint, context, _location(scheme, host, str(number)))
+                return await _forward(request, _location(scheme, host, str(number)))
     raise errors.service_unavailable(f"no endpoints available for service {errors.quote(request.info.name)}")
 
 
@@ -220,12 +223,9 @@ def _lookup(endpoint: Endpoint, namespace: str, name: str) -> Object | None:
 # --- forwarding
 
 
-async def _forward(
-    request: Request, endpoint: Endpoint, context: Context, location: Location
-) -> Response | Stream | None:
+async def _forward(request: Request, location: Location) -> Response | Stream | None:
     info = request.info
     path = request.scope["path"]
-    await admit_connection(request, endpoint, context, {"path": info.rest})
     target, prefix = _target(info)
     query = request.scope["query_string"].decode("latin-1")
     suffix = f"?{query}" if query else ""

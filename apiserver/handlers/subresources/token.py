@@ -26,8 +26,9 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     options = decode.options(request)
     token_request = await decode.read(request, endpoint.resource, options.validation, kind=_KIND)
     set_namespace(token_request, endpoint, info.namespace)
-    await admit_created(request, endpoint, context, "token", info.name, token_request, options)
-    sent_metadata = token_request.get("metadata") or {}
+    token_request.setdefault("spec", {}).setdefault("expirationSeconds", _DEFAULT_SECONDS)
+    attributes = await admit_created(request, context, info.name, token_request, options)
+    sent_metadata = token_request["metadata"]
     if sent_metadata.get("name") and sent_metadata["name"] != info.name:
         why = "must match the service account name if specified"
         raise errors.invalid(_RESOURCE, info.name, [errors.invalid_value("metadata.name", sent_metadata["name"], why)])
@@ -40,6 +41,11 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     audiences = spec.get("audiences") or list(context.tokens.audiences)
     seconds = spec["expirationSeconds"] if spec.get("expirationSeconds") is not None else _DEFAULT_SECONDS
     _check_expiration(seconds)
+    spec["audiences"] = audiences
+    spec["expirationSeconds"] = seconds
+    sent_metadata |= {"name": info.name, "uid": meta.uid(account), "creationTimestamp": meta.now_rfc3339()}
+    await context.admission.validate(attributes)
+
     max_seconds = int(context.tokens.most_seconds)
     if max_seconds and seconds > max_seconds:
         request.warnings.append(f"requested expiration of {seconds} seconds shortened to {max_seconds} seconds")
@@ -49,10 +55,8 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     if not context.tokens.enabled:
         raise errors.not_found(endpoint.resource, info.name)
     token, expires = context.tokens.sign(account, audiences=audiences, seconds=seconds, bound=bound, node=node)
-    spec["audiences"] = audiences
     spec["expirationSeconds"] = seconds
     metadata = {field: value for field, value in sent_metadata.items() if field not in ("uid", "managedFields")}
-    metadata |= {"name": info.name, "namespace": info.namespace, "creationTimestamp": meta.now_rfc3339()}
     body = {
         "kind": "TokenRequest",
         "apiVersion": "authentication.k8s.io/v1",

@@ -9,7 +9,6 @@ from urllib.parse import quote, urlencode
 from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver import forwarding
 from minik8s.apiserver.authentication.websocket import without_token
 from minik8s.apiserver.context import Context
@@ -40,18 +39,22 @@ async def attach(request: Request, endpoint: Endpoint, context: Context) -> None
 
 
 async def port_forward(request: Request, endpoint: Endpoint, context: Context) -> None:
-    ports = [("port", str(port)) for port in _ports(PodStreamOptions.from_request(request))]
+    ports = _ports(PodStreamOptions.from_request(request))
+    await admit_connection(request, endpoint, context, {"ports": ports})
     pod = await find_pod(request, endpoint)
     node = node_of(pod, context)
     target = f"/portForward/{quote(request.info.namespace)}/{quote(request.info.name)}"
-    await _tunnel(request, endpoint, context, node, target, ports)
+    await _tunnel(request, context, node, target, [("port", str(port)) for port in ports])
 
 
 async def _container_stream(
     request: Request, endpoint: Endpoint, context: Context, action: str, parameters: list[tuple[str, str]]
 ) -> None:
-    pod = await find_pod(request, endpoint)
     options = PodStreamOptions.from_request(request)
+    fields = options.model_dump(include={"stdin", "stdout", "stderr", "tty", "container"})
+    command = list(options.command) if action == "exec" else []
+    await admit_connection(request, endpoint, context, fields | {"command": command})
+    pod = await find_pod(request, endpoint)
     container = choose_container(pod, options.container or "")
     if is_terminal(pod):
         phase = pod["status"]["phase"]
@@ -62,7 +65,7 @@ async def _container_stream(
             parameters.append((parameter, "1"))
     names = (request.info.namespace, request.info.name, container)
     target = f"/{action}/" + "/".join(map(quote, names))
-    await _tunnel(request, endpoint, context, node_of(pod, context), target, parameters)
+    await _tunnel(request, context, node_of(pod, context), target, parameters)
 
 
 def _ports(options: PodStreamOptions) -> list[int]:
@@ -77,13 +80,6 @@ def _ports(options: PodStreamOptions) -> list[int]:
             raise errors.bad_request(f"{prefix}: value out of range")
         ports.append(int(digits))
     return ports
-
-
-def _options(request: Request) -> Object:
-    options = PodStreamOptions.from_request(request)
-    ports = _ports(options) if request.info.subresource == "portforward" else []
-    streams = options.model_dump(include={"stdin", "stdout", "stderr", "tty"})
-    return {**streams, "ports": ports, "container": options.container, "command": list(options.command)}
 
 
 def _upgrade_headers(request: Request) -> list[tuple[str, str]]:
@@ -101,14 +97,12 @@ def _upgrade_headers(request: Request) -> list[tuple[str, str]]:
 
 async def _tunnel(
     request: Request,
-    endpoint: Endpoint,
     context: Context,
     node: Mapping[str, object],
     target: str,
     parameters: list[tuple[str, str]],
 ) -> None:
-    """Admit the connection, send its upgrade to the kubelet, and splice the two connections."""
-    await admit_connection(request, endpoint, context, _options(request))
+    """Send the upgrade of an admitted connection to the kubelet, and splice the two connections."""
     location = context.kubelets.location(dict(node))
     if "upgrade" not in request.header(b"connection").lower():
         raise errors.bad_request("Upgrade request required")

@@ -7,7 +7,7 @@ import orjson
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission.webhooks.review import InvalidReview, _decode_patch, denied, parse_response
+from minik8s.apiserver.admission.webhooks.review import InvalidReview, denied, parse_response
 
 _PATCH = base64.b64encode(b'[{"op":"remove","path":"/x"}]').decode()
 
@@ -27,7 +27,7 @@ def _answer(**response: Any) -> Object:
         (_answer(patch=_PATCH), True, "webhook returned response.patch but not response.patchType"),
         (_answer(patchType="JSONPatch"), True, "webhook returned response.patchType but not response.patch"),
         (_answer(patch=_PATCH, patchType=""), True, 'webhook returned invalid response.patchType of ""'),
-        (_answer(patch=_PATCH, patchType="Merge"), True, 'unsupported patch type "Merge"'),
+        (_answer(allowed=True, patch=_PATCH, patchType="Merge"), True, 'unsupported patch type "Merge"'),
         (_answer(patch=_PATCH), False, "validating webhook may not return response.patch"),
         (_answer(patchType="JSONPatch"), False, "validating webhook may not return response.patchType"),
         (_answer(allowed="yes"), True, "json: cannot unmarshal string into Go struct field AdmissionResponse.allowed"),
@@ -42,10 +42,26 @@ def test_malformed_admission_response_is_rejected(answer: Any, mutating: bool, w
     assert str(error.value) == why
 
 
-@pytest.mark.parametrize("patch", ["%%%", base64.b64encode(b"{").decode(), base64.b64encode(b"{}").decode()])
+_INVALID_PATCHES = [base64.b64encode(text).decode() for text in (b"{", b"{}", b"[1]")]
+
+
+@pytest.mark.parametrize("patch", ["%%%", '[{"op": "add", "path": "/data/city", "value": "Köln"}]', *_INVALID_PATCHES])
 def test_admission_response_with_an_invalid_patch_is_rejected(patch: str) -> None:
     with pytest.raises(InvalidReview):
-        parse_response(_answer(patch=patch, patchType="JSONPatch"), "v1", "u", mutating=True)
+        parse_response(_answer(allowed=True, patch=patch, patchType="JSONPatch"), "v1", "u", mutating=True)
+
+
+@pytest.mark.parametrize("patch", _INVALID_PATCHES)
+def test_a_denial_holds_although_its_patch_is_invalid(patch: str) -> None:
+    response = parse_response(_answer(allowed=False, patch=patch, patchType="Merge"), "v1", "u", mutating=True)
+
+    assert (response.allowed, response.patch) == (False, [])
+
+
+def test_a_patch_may_be_wrapped_in_lines() -> None:
+    answer = _answer(allowed=True, patch=f"{_PATCH[:8]}\n{_PATCH[8:]}\n", patchType="JSONPatch")
+
+    assert parse_response(answer, "v1", "u", mutating=True).patch == [{"op": "remove", "path": "/x"}]
 
 
 def test_valid_admission_response_is_parsed() -> None:
@@ -78,8 +94,3 @@ def test_webhook_denial_never_has_a_success_status_code(status: Object, code: in
     assert error.message.startswith('admission webhook "a.b.c" denied the request')
     assert error.message.endswith(message)
     assert orjson.dumps(error.status())
-
-
-def test_a_patch_that_was_not_encoded_is_an_invalid_review():
-    with pytest.raises(InvalidReview, match="no JSON patch"):
-        _decode_patch('[{"op": "add", "path": "/data/city", "value": "Köln"}]')
