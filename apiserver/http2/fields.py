@@ -8,6 +8,7 @@ from urllib.parse import unquote
 import httptools
 from hpack.hpack import encode_integer
 
+from minik8s.componentbase.serving.connection import split_url
 from minik8s.net.http2.table import Field, Forbidden
 from minik8s.net.httprequest import escape_non_ascii
 
@@ -67,15 +68,15 @@ class RequestHead:
         if not (target.startswith(b"/") or target == b"*") or _has_space(target):
             raise BadRequest
         try:
-            url = httptools.parse_url(target)
-            path = url.path.decode("ascii")
+            raw_path, query = split_url(target)
+            path = raw_path.decode("ascii")
         except (httptools.HttpParserError, UnicodeDecodeError):
             raise BadRequest from None
         scope = common.copy()
         scope["method"] = _COMMON_METHODS.get(self.method) or _rare_method(self.method)
         scope["path"] = unquote(path) if "%" in path else path
-        scope["raw_path"] = url.path
-        scope["query_string"] = url.query or b""
+        scope["raw_path"] = raw_path
+        scope["query_string"] = query
         scope["headers"] = self.headers
         return scope
 

@@ -55,7 +55,7 @@ async def kubelet(server: ApiServer) -> AsyncIterator[FakeKubelet]:
     context.load_cert_chain(*server.pki.issue("kubelet", "system:node:n9", server=True))
     context.load_verify_locations(server.pki.ca)
     context.verify_mode = ssl.CERT_REQUIRED
-    listener = await asyncio.start_server(played.serve, "127.0.0.1", 0, ssl=context)
+    listener = await asyncio.start_server(played.serve, "127.0.0.1", 0, ssl=context, limit=1 << 20)
     played.port = listener.sockets[0].getsockname()[1]
     yield played
     listener.close()

@@ -127,6 +127,14 @@ async def test_an_upgraded_connection_carries_every_byte_both_ways(
     writer.close()
 
 
+async def test_a_command_of_over_64_kib_reaches_the_kubelet(server: ApiServer, path: str, kubelet: FakeKubelet) -> None:
+    script = "x" * 100_000
+    _, writer, head = await upgrade(server, f"{path}/exec?command={script}&stdout=true")
+    writer.close()
+    assert head.startswith(b"HTTP/1.1 101 ")
+    assert f"?command={script}&" in kubelet.requests[0]
+
+
 async def test_without_an_upgrade_exec_is_a_bad_request(api: Api, path: str, kubelet: FakeKubelet) -> None:
     status = await api.call("POST", f"{path}/exec", params={"command": "ls"}, code=400)
     assert status["message"] == "Upgrade request required"

@@ -162,11 +162,37 @@ async def test_take_over_hands_the_connection_and_early_bytes_to_the_application
 
 @pytest.mark.parametrize(
     ("data", "status"),
-    [(GET[:-2] + b"x: " + b"y" * MAX_HEAD_BYTES + b"\r\n\r\n", b"431"), (b"\0\r\n\r\n", b"400")],
-    ids=["large", "bad"],
+    [
+        (GET[:-2] + b"x: " + b"y" * MAX_HEAD_BYTES + b"\r\n\r\n", b"431"),
+        (GET.replace(b"/", b"/?" + b"y" * MAX_HEAD_BYTES, 1), b"431"),
+        (b"\0\r\n\r\n", b"400"),
+        (GET.replace(b"/", b"http://" + b"y" * 70_000, 1), b"400"),
+    ],
+    ids=["large", "long-url", "bad", "long-url-without-path"],
 )
 async def test_an_oversized_or_malformed_head_is_rejected(data, status):
     """Uses ``url``, ``headers``, ``_unset_keepalive_if_required`` and ``send_400_response``."""
     async with connected(ok) as (reader, writer, _):
         writer.write(data)
         assert (await reader.readline()).split()[1] == status
+
+
+@pytest.mark.parametrize("origin", [b"", b"http://x"])
+@pytest.mark.parametrize(
+    ("path", "query"),
+    [(b"/a%20b", b"q=?" + b"y" * (MAX_HEAD_BYTES - 1000)), (b"/a%20b/" + b"y" * 70_000, b"")],
+    ids=["query", "path"],
+)
+async def test_a_url_may_be_as_long_as_the_head(origin, path, query):
+    """Uses ``url`` and ``scope``."""
+    seen = []
+
+    async def application(scope, receive, send):
+        seen.append((scope["path"], scope["raw_path"], scope["query_string"]))
+        await ok(scope, receive, send)
+
+    async with connected(application) as (reader, writer, _):
+        writer.write(GET.replace(b"/", origin + path + (b"?" + query if query else b""), 1) + GET)
+        for _ in range(2):
+            await reader.readuntil(b"\r\n\r\nok")
+    assert seen == [(path.decode().replace("%20", " "), path, query), ("/", b"/", b"")]

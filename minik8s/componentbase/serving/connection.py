@@ -7,8 +7,10 @@ unknown upgrade.
 
 import asyncio
 import contextlib
+import re
 import ssl
 from typing import Any
+from urllib.parse import unquote
 
 import httptools
 import uvicorn.server
@@ -20,8 +22,11 @@ from minik8s.net.httprequest import escape_non_ascii
 
 #: How much a client may send after an upgrade request, before the response.
 _MAX_EARLY_BYTES = 1 << 20
-#: Go's limit on a request's headers. The parser itself has none.
+#: Go's limit on a request's URL and headers together. The parser itself has none.
 MAX_HEAD_BYTES = 1 << 20
+#: ``httptools.parse_url`` refuses longer URLs, because its offsets have 16 bits.
+_MAX_PARSED_URL_BYTES = 65_535
+_LONG_URL = re.compile(rb"(?:[A-Za-z]+://[^/?]+)?(/[^?]*)(?:\?(.*))?")
 #: Closing while the client still sends resets the connection and loses the response, so linger as long as Go's server
 #: does.
 _LINGER_SECONDS = 0.5
@@ -31,6 +36,20 @@ _TOO_LARGE = b"HTTP/1.1 431 Request Header Fields Too Large\r\ncontent-length: 0
 def allow_status(status: int) -> None:
     """Let uvicorn send a status beyond 599, which Go passes on from a backend."""
     STATUS_LINE.setdefault(status, b"HTTP/1.1 %d \r\n" % status)
+
+
+def split_url(url: bytes) -> tuple[bytes, bytes]:
+    """Return the path and the query of a request's URL, however long. Raises ``httptools.HttpParserError``.
+
+    The caller must have refused spaces and control characters.
+    """
+    if len(url) <= _MAX_PARSED_URL_BYTES:
+        parsed = httptools.parse_url(url)
+        return parsed.path, parsed.query or b""
+    match = _LONG_URL.fullmatch(url)
+    if match is None:
+        raise httptools.HttpParserInvalidURLError("the URL has no path")
+    return match[1], match[2] or b""
 
 
 class _HeadTooLarge(Exception):
@@ -90,8 +109,21 @@ class Protocol(HttpToolsProtocol):
             if size > MAX_HEAD_BYTES:
                 raise _HeadTooLarge
         self._pending = 0
-        super().on_headers_complete()
+        if len(self.url) > _MAX_PARSED_URL_BYTES:
+            self._start_with_long_url()
+        else:
+            super().on_headers_complete()
         self.headers = []  # uvicorn would add trailers to the request's headers, where no front proxy has checked them
+
+    def _start_with_long_url(self) -> None:
+        """Start the request with a URL that uvicorn can parse, and correct the scope before the application runs."""
+        raw_path, query = split_url(self.url)
+        path = unquote(raw_path.decode("ascii"))
+        self.url = b"/"
+        super().on_headers_complete()
+        self.scope["path"] = path
+        self.scope["raw_path"] = raw_path
+        self.scope["query_string"] = query
 
     def on_body(self, body: bytes) -> None:
         self._pending = 0

@@ -107,3 +107,12 @@ async def test_a_reset_cancels_a_request_that_waits_for_a_backend(client, base):
         client.h2.reset_stream(answer.id)
         await client.round_trip()
         await gone.wait()
+
+
+async def test_a_selector_of_over_64_kib_is_served(api, client, namespace):
+    path = f"/api/v1/namespaces/{namespace}/configmaps"
+    values = [f"nightly-report-for-customer-{number}" for number in range(2200)]
+    await api.create(path, config_map("selected", {"job": values[-1]}))
+    await api.create(path, config_map("other"))
+    answer = await client.call("GET", f"{path}?labelSelector=job+in+({','.join(values)})", ADMIN)
+    assert [item["metadata"]["name"] for item in json.loads(answer.body)["items"]] == ["selected"]

@@ -163,6 +163,13 @@ async def test_websocket_exec_returns_output_and_exit_status(node: Node, web: Ku
     assert status["details"]["causes"] == [{"reason": "ExitCode", "message": "3"}]
 
 
+async def test_exec_takes_a_url_of_over_64_kib(node: Node, web: KubeletClient) -> None:
+    script = "$" * 30_000  # each takes three bytes
+    path = target("exec", node, "web", command=["exit", "0", script], output="1")
+    socket = await web.websocket(path, "v5.channel.k8s.io")
+    assert (await socket.channels())[1] == f"exit 0 {script}\n".encode()
+
+
 async def test_exec_without_a_command_is_refused(node: Node, web: KubeletClient) -> None:
     answer = await web.get(target("exec", node, "web", output="1"), "POST")
     assert answer == (400, "you must specify at least 1 command for the container")
