@@ -11,6 +11,8 @@ from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.controllers.loop import BaseController, Context
 
 _API_VERSION = "rbac.authorization.k8s.io/v1"
+#: The manager of the rules that 0.6.0 and earlier have aggregated.
+_EARLIER_MANAGER = "kube-controller-manager"
 
 
 class ClusterRoleAggregationController(BaseController):
@@ -36,10 +38,22 @@ class ClusterRoleAggregationController(BaseController):
         rules = aggregated(role, self.roles.list())
         if rules == (role.get("rules") or []):
             return
+        # As upstream, an empty result only withdraws this controller's rules. Those that somebody else wrote stay.
+        stored = await self._apply(role, {"rules": rules} if rules else {})
+        if not rules and _has_rules_of_earlier_manager(stored):
+            await self._apply(role, {"rules": []})
+
+    async def _apply(self, role: Object, fields: Object) -> Object:
+        name = meta.name(role)
         # The uid keeps the apply from creating a role again that has just been deleted.
-        metadata = {"name": key, "uid": meta.uid(role)}
-        applied = {"apiVersion": _API_VERSION, "kind": "ClusterRole", "metadata": metadata, "rules": rules}
-        await self.api.patch(key, applied, content_type=APPLY_PATCH, field_manager=self.name, force=True)
+        metadata = {"name": name, "uid": meta.uid(role)}
+        applied = {"apiVersion": _API_VERSION, "kind": "ClusterRole", "metadata": metadata, **fields}
+        return await self.api.patch(name, applied, content_type=APPLY_PATCH, field_manager=self.name, force=True)
+
+
+def _has_rules_of_earlier_manager(role: Object) -> bool:
+    entries = role["metadata"].get("managedFields") or ()
+    return any(entry.get("manager") == _EARLIER_MANAGER and "f:rules" in entry.get("fieldsV1", ()) for entry in entries)
 
 
 def aggregated(role: Object, roles: Iterable[Object]) -> list[Object]:

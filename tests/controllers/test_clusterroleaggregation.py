@@ -1,7 +1,13 @@
 """The rules of aggregated ClusterRoles."""
 
+import asyncio
+
+import pytest
+
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.patch import APPLY_PATCH
 from minik8s.controllers.clusterroleaggregation import aggregated
+from minik8s.kubeclient.rest import ResourceClient
 from tests.controllers.upstream.controlplane import simulated_control_plane
 from tests.waiting import eventually_async
 
@@ -19,6 +25,7 @@ def verbs(rules: list[Object]) -> list[str]:
     return [rule["verbs"][0] for rule in rules]
 
 
+RBAC = "rbac.authorization.k8s.io/v1"
 TO_ALL: Object = {"matchLabels": {"to": "all"}}
 
 
@@ -42,18 +49,38 @@ def test_no_matching_roles_gives_no_rules() -> None:
     assert aggregated(gathering(TO_ALL), [role("a", "get")]) == []
 
 
-def test_the_controller_takes_the_rules_over_under_its_own_name() -> None:
+async def with_verbs(api: ResourceClient, name: str, expected: list[str]) -> Object:
+    async def reached() -> Object | None:
+        stored = await api.get(name)
+        return stored if verbs(stored.get("rules") or []) == expected else None
+
+    return await eventually_async(reached, f"{name} has the verbs {expected}", 120)
+
+
+def test_the_controller_takes_the_rules_over_and_withdraws_them_with_their_last_source() -> None:
     async def owners_of_rules() -> list[tuple[str, str]]:
-        api = simulation.client.resource("rbac.authorization.k8s.io/v1", "clusterroles")
+        api = simulation.client.resource(RBAC, "clusterroles")
         await api.create(gathering(TO_ALL))
-
-        async def emptied() -> Object | None:
-            stored = await api.get("all")
-            return None if stored.get("rules") else stored
-
-        stored = await eventually_async(emptied, "the stale rule is removed", 120)
-        entries = stored["metadata"]["managedFields"]
+        await api.create(role("source", "get", to="all"))
+        entries = (await with_verbs(api, "all", ["get"]))["metadata"]["managedFields"]
+        await api.delete("source")
+        await with_verbs(api, "all", [])
         return [(entry["manager"], entry["operation"]) for entry in entries if "f:rules" in entry["fieldsV1"]]
 
     with simulated_control_plane() as simulation:
         assert simulation.run(owners_of_rules()) == [("clusterrole-aggregation-controller", "Apply")]
+
+
+@pytest.mark.parametrize(("manager", "expected"), [("helm", ["stale"]), ("kube-controller-manager", [])])
+def test_without_sources_rules_stay_unless_an_earlier_release_aggregated_them(
+    manager: str, expected: list[str]
+) -> None:
+    async def settled_verbs() -> list[str]:
+        api = simulation.client.resource(RBAC, "clusterroles")
+        written = {"apiVersion": RBAC, "kind": "ClusterRole", **gathering(TO_ALL)}
+        await api.patch("all", written, content_type=APPLY_PATCH, field_manager=manager)
+        await asyncio.sleep(60)  # of simulated time
+        return verbs((await api.get("all")).get("rules") or [])
+
+    with simulated_control_plane() as simulation:
+        assert simulation.run(settled_verbs()) == expected
