@@ -119,6 +119,8 @@ class Cacher:
             await asyncio.sleep(_EXPIRE_SECONDS)
             for cache in self.caches.values():
                 cache.expire()
+            # A read that has given up on a revision in the far future would stay in the heap for ever.
+            self._waiting = sorted(read for read in self._waiting if not read.reached.done())
             for clear in self.on_expiry:
                 clear()
 
