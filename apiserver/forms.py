@@ -240,10 +240,15 @@ def form_for(
     if not form.as_kind:
         return plain
     if form.as_kind == "Table":
-        if include not in ("", "None", "Metadata", "Object"):
-            raise bad_request(f"unrecognized includeObject value: {quote(include)}")
-        return TableForm(strategy, codec, converter, form.version, include or "Metadata")
+        return TableForm(strategy, codec, converter, form.version, included_part(include))
     return PartialForm(codec, converter, form.version)
+
+
+def included_part(include: str) -> str:
+    """Return the ``includeObject`` parameter, or its default. Raise 400 if it is invalid."""
+    if include not in ("", "None", "Metadata", "Object"):
+        raise bad_request(f"unrecognized includeObject value: {quote(include)}")
+    return include or "Metadata"
 
 
 def bookmark_metadata(revision: int, initial_events_end: bool) -> Object:

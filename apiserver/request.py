@@ -12,6 +12,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.resources import Resource, lookup
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.encoding.pieces import Pieces
+from minik8s.util.strconv import parse_int64
 
 Scope = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
@@ -137,15 +138,10 @@ def parse_bool(text: str) -> bool:
     return text.lower() not in ("0", "false")
 
 
-def parse_int(text: str) -> int | None:
-    """Convert a query parameter to a 64-bit integer, or to None if it is empty. Raises upstream's 400 otherwise."""
-    if not text:
-        return None
-    try:
-        number = int(text)
-    except ValueError:
-        number = 1 << 64
-    if not -(1 << 63) <= number < 1 << 63:
+def parse_int(text: str) -> int:
+    """Convert a query parameter to a 64-bit integer. Raises upstream's 400 for anything else, even an empty value."""
+    number = parse_int64(text)
+    if number is None:
         raise errors.bad_request(f"strconv.ParseInt: parsing {errors.quote(text)}: invalid syntax")
     return number
 
@@ -255,9 +251,6 @@ class Request:
         """Return whether a boolean query parameter is present and neither ``0`` nor ``false``."""
         value = self.query.get(name)
         return value is not None and parse_bool(value)
-
-    def integer(self, name: str) -> int | None:
-        return parse_int(self.query.get(name, ""))
 
     def header(self, name: bytes) -> str:
         """Return a header by its lower-case name, with repeated values joined by commas; empty if absent."""

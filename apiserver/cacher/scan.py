@@ -32,7 +32,10 @@ class Query(NamedTuple):
 
 
 class CachedPage(NamedTuple):
-    """A page of a list. ``remaining`` counts the objects after it; it is None if that is unknown or there are none."""
+    """A page of a list. ``more`` says whether objects follow it in the scope; as upstream, they may all be unselected.
+
+    ``remaining`` counts them. It is None if there is a selector, or if there are none.
+    """
 
     entries: list[Entry]
     more: bool
@@ -54,10 +57,15 @@ def _scan(cache: ResourceCache, revision: int, query: Query, start: str, limit: 
     snapshot = cache.snapshot(revision)
     slice_size = _DECODED_SLICE
     if matches is None:
-        slice_size = min(_PLAIN_SLICE, limit + 1) if limit else _PLAIN_SLICE
+        slice_size = min(_PLAIN_SLICE, limit) if limit else _PLAIN_SLICE
     selected: list[Entry] = []
     while snapshot.catch_up(cache.history):
         contents = cache.contents
+        if limit and len(selected) >= limit:
+            rest = snapshot.count(contents.entries, contents.keys, selected[limit - 1].key + "\0", stop)
+            if rest:
+                cache.keep_snapshot(snapshot)
+            return CachedPage(selected[:limit], rest > 0, rest if rest and matches is None else None)
         keys = min(
             map(cache.candidates, query.terms),
             key=lambda candidates: candidates.count(start, stop),
@@ -65,11 +73,7 @@ def _scan(cache: ResourceCache, revision: int, query: Query, start: str, limit: 
         )
         entries, start = snapshot.read(contents.entries, keys, start, stop, slice_size)
         selected += entries if matches is None else [e for e in checkpointed(entries) if matches(cache.attributes(e))]
-        if limit and len(selected) > limit:
-            cache.keep_snapshot(snapshot)
-            rest_count = None if matches else snapshot.count(contents.entries, contents.keys, selected[limit].key, stop)
-            return CachedPage(selected[:limit], True, rest_count)
-        if not start:
+        if not start and (not limit or len(selected) < limit):
             return CachedPage(selected, False, None)
         checkpoint()
     return None

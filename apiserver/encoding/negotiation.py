@@ -63,8 +63,10 @@ def negotiate(
         is_served = protobuf or media in _TEXT_MEDIA
         if not is_served or (stream and media == YAML_TYPE):
             continue
+        if parameters.get("stream", "") not in ("", "watch"):
+            continue
         as_kind = parameters.get("as", "")
-        if not as_kind:
+        if not as_kind and "g" not in parameters and "v" not in parameters:
             return Form(protobuf=protobuf)
         if parameters.get("g") != "meta.k8s.io" or parameters.get("v") not in _META_VERSIONS:
             continue
@@ -117,8 +119,10 @@ def only_protobuf(accept: str) -> bool:
 
 
 def _by_quality(accept: str) -> list[tuple[str, dict[str, str]]]:
-    """Return an Accept header's media types with their parameters, most preferred first."""
-    if ";" not in accept:
+    """Return an Accept header's media types with their parameters, most preferred first: by quality, and then
+    with wildcards last.
+    """
+    if ";" not in accept and "*," not in accept:
         return [(media, {}) for media in map(str.strip, accept.split(",")) if media]
     clauses = []
     for part in accept.split(","):
@@ -133,5 +137,5 @@ def _by_quality(accept: str) -> list[tuple[str, dict[str, str]]]:
             quality = 0.0
         if media and quality > 0:
             clauses.append((quality, media, parameters))
-    clauses.sort(key=lambda c: -c[0])
+    clauses.sort(key=lambda clause: (-clause[0], clause[1].count("*")))
     return [(media, parameters) for _, media, parameters in clauses]

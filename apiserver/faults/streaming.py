@@ -5,9 +5,10 @@ from urllib.parse import urlencode
 
 from minik8s.apiserver.encoding.negotiation import negotiate
 from minik8s.apiserver.endpoint import Endpoint
-from minik8s.apiserver.handlers.listoptions import check_list_options, parse_resource_version
+from minik8s.apiserver.handlers.listoptions import parse_resource_version
 from minik8s.apiserver.handlers.queryoptions import TableOptions, WatchOptions
 from minik8s.apiserver.handlers.selection import select
+from minik8s.apiserver.handlers.watch import watch_options
 from minik8s.apiserver.request import Request
 
 #: The annotation of the bookmark that ends a streaming list.
@@ -29,8 +30,7 @@ def stale_revision(request: Request, endpoint: Endpoint) -> int | None:
 
     A list without a resourceVersion is consistent. With one, it may come from any cache that has reached that version.
     """
-    check_list_options(request.query, watch=True)
-    oldest = parse_resource_version(WatchOptions.from_request(request).resource_version)
+    oldest = parse_resource_version(watch_options(request).resource_version)
     if oldest is None or not begins_with_list(request):
         return None
     scope = select(request, endpoint.strategy).scope
@@ -56,7 +56,7 @@ def list_at(request: Request, endpoint: Endpoint, revision: int) -> bytes:
     for key in sorted(entries):
         if selection.matches is None or selection.matches(cache.attributes(entries[key])):
             events.append(form.event("ADDED", entries[key].body))
-    options = WatchOptions.from_request(request)
+    options = watch_options(request)
     if options.send_initial_events and options.allow_watch_bookmarks:
         events.append(form.bookmark(revision, True))
     return b"".join(events)

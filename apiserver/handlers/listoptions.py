@@ -109,6 +109,17 @@ def _go_json_error(raw: bytes) -> str:
     raise AssertionError("orjson has refused it")
 
 
+def with_watch_defaults(query: dict[str, str]) -> dict[str, str]:
+    """Return a watch's query with the defaults of upstream's ``SetListOptionsDefaults``.
+
+    A watch from no version, or from 0, is a streaming list. If it allows bookmarks, one ends its initial events.
+    """
+    has_options = "sendInitialEvents" in query or query.get("resourceVersionMatch")
+    if has_options or query.get("resourceVersion", "") not in ("", "0"):
+        return query
+    return query | {"sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan"}
+
+
 def check_list_options(query: dict[str, str], *, watch: bool) -> None:
     """Raise 422 for the option combinations that upstream's ``ValidateListOptions`` rejects."""
     match = query.get("resourceVersionMatch", "")

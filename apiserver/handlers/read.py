@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
+from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.cacher import Cacher, Entry
 from minik8s.apiserver.cacher.cacher import too_large_resource_version
 from minik8s.apiserver.cacher.scan import Query, ensure_indexes, scan
@@ -38,24 +39,41 @@ _INCONSISTENT_CONTINUE = (
 
 async def get(request: Request, endpoint: Endpoint) -> Response:
     """Serve one object from the watch cache."""
-    info = request.info
     options = GetOptions.from_request(request)
     form = negotiate(request.header(b"accept"), collection=False, resource=endpoint.resource)
-    version = parse_resource_version(options.resource_version)
-    key = endpoint.key(info.namespace, info.name)
-    if await _await_cache(endpoint.cacher, version):
-        entry = endpoint.cache.get(key)
-    else:
-        stored = await endpoint.store.get(endpoint.storage_key(key))
-        entry = None if stored is None else endpoint.cache.entry(key, stored.value, stored.revision)
-    if entry is None:
-        raise endpoint.not_found(info.name)
+    entry = await get_entry(request, endpoint, options)
     json_form = endpoint.form(form, options.include_object)
     if not form.protobuf:
         return body_response(request, json_form.object(entry.body))
     if request.audit is not None:
         request.audit.record_response(json_form.object(entry.body))
     return Response(await sliced(protobuf_form(endpoint, form).object, entry.body), content_type=PROTOBUF)
+
+
+async def get_entry(request: Request, endpoint: Endpoint, options: GetOptions) -> Entry:
+    """Return the object that a get names, at least as new as ``options`` ask. Raise 404 if there is none."""
+    info = request.info
+    if request.flag("export"):
+        raise errors.bad_request("the export parameter, deprecated since v1.14, is no longer supported")
+    version = parse_resource_version(options.resource_version)
+    key = endpoint.key(info.namespace, info.name)
+    if await _await_cache(endpoint.cacher, version) and not is_superseded(endpoint):
+        entry = endpoint.cache.get(key)
+    else:
+        stored = await endpoint.store.get(endpoint.storage_key(key))
+        entry = None if stored is None else endpoint.cache.entry(key, stored.value, stored.revision)
+    if entry is None:
+        raise endpoint.not_found(info.name)
+    return entry
+
+
+def is_superseded(endpoint: Endpoint) -> bool:
+    """Return whether an endpoint's CRD has changed or gone while a request waited.
+
+    The endpoint's cache may then lack the later changes, although its cacher's revision includes them.
+    """
+    row = endpoint.resource
+    return row.definition is not None and lookup(row.group, row.version, row.plural) is not row
 
 
 async def _await_cache(cacher: Cacher, version: int | None) -> bool:
@@ -92,8 +110,13 @@ class Listing(NamedTuple):
 async def list_(request: Request, endpoint: Endpoint) -> Response:
     """Serve a list, or one page of it."""
     form = negotiate(request.header(b"accept"), collection=True, resource=endpoint.resource)
-    selection = select(request, endpoint.strategy)
-    bodies, metadata = await listing(request, endpoint, selection)
+    selected = await listing(request, endpoint, select(request, endpoint.strategy))
+    return await list_response(request, endpoint, form, selected)
+
+
+async def list_response(request: Request, endpoint: Endpoint, form: Form, selected: Listing) -> Response:
+    """Return a response with the selected objects in a negotiated form."""
+    bodies, metadata = selected
     json_form = endpoint.form(form, TableOptions.from_request(request).include_object if form.as_kind else "")
     if not form.protobuf:
         return Response(await encode_list(json_form, bodies, metadata, pretty=wants_pretty(request)))
@@ -115,8 +138,7 @@ async def listing(request: Request, endpoint: Endpoint, selection: Selection) ->
             raise errors.bad_request("specifying resource version is not allowed when using continue")
         return await _continue(endpoint, selection, token, limit)
     version = parse_resource_version(options.resource_version, "invalid resource version: ")
-    is_one_key = bool(selection.scope) and not selection.scope.endswith("/")  # which has no pages
-    if version and (match == "Exact" or (not match and limit and not is_one_key)):
+    if version and (match == "Exact" or (not match and limit and not _is_one_key(selection))):
         return await _historical(endpoint, selection, version, limit)
     if not await _await_cache(cacher, version):
         return await _from_store(endpoint, selection, 0, "", limit)
@@ -132,14 +154,22 @@ async def listing(request: Request, endpoint: Endpoint, selection: Selection) ->
 async def _from_cache(
     endpoint: Endpoint, selection: Selection, revision: int, start: str, limit: int
 ) -> Listing | None:
-    """List from the watch cache at ``revision``, which it has reached. Return None if its history is too short."""
+    """List from the watch cache at ``revision``, which it has reached. Return None if the cache cannot answer."""
+    if is_superseded(endpoint):
+        return None
     prefix = selection.scope[: _prefix_length(selection)]
     query = Query(selection.scope, selection.matches, selection.terms)
     page = await scan(endpoint.cache, revision, query, prefix + start, limit)
     if page is None:
         return None
     token = Continue(revision, page.entries[-1].key[len(prefix) :] + "\0").encode() if page.more else ""
-    return Listing([entry.body for entry in page.entries], list_metadata(revision, token, page.remaining))
+    remaining = None if selection.has_selector else page.remaining
+    return Listing([entry.body for entry in page.entries], list_metadata(revision, token, remaining))
+
+
+def _is_one_key(selection: Selection) -> bool:
+    """Return whether a selection names a single object. Such a list has no pages."""
+    return bool(selection.scope) and not selection.scope.endswith("/")
 
 
 def _prefix_length(selection: Selection) -> int:
@@ -173,9 +203,6 @@ def _expired_continue(token: Continue) -> StatusError:
 
 async def _historical(endpoint: Endpoint, selection: Selection, revision: int, limit: int) -> Listing:
     """List the first page at exactly ``revision``."""
-    cacher = endpoint.cacher
-    if revision > cacher.revision and await _await_cache(cacher, None) and revision > cacher.revision:
-        raise too_large_resource_version(revision, cacher.revision)
     try:
         return await _pages(endpoint, selection, revision, "", limit)
     except StatusError as error:
@@ -185,24 +212,30 @@ async def _historical(endpoint: Endpoint, selection: Selection, revision: int, l
 
 
 async def _pages(endpoint: Endpoint, selection: Selection, revision: int, start: str, limit: int) -> Listing:
-    """List at ``revision`` (0: the latest) from the key ``start`` on. Raise 410 if the store has compacted it."""
+    """List at ``revision`` (0: the latest) from the key ``start`` on. Raise 410 if the store has compacted it,
+    and 504 if it is in the future.
+    """
+    cacher = endpoint.cacher
+    if revision > cacher.revision and await _await_cache(cacher, None) and revision > cacher.revision:
+        raise too_large_resource_version(revision, cacher.revision)
     if not revision:
-        if not await _await_cache(endpoint.cacher, None):
+        if not await _await_cache(cacher, None):
             return await _from_store(endpoint, selection, 0, start, limit)
-        revision = endpoint.cacher.revision
-    elif revision <= endpoint.cacher.revision:
+        revision = cacher.revision
+    elif revision <= cacher.revision:
         # No key has this prefix. The store only says whether the revision has expired, so that all servers agree.
         await endpoint.store.range(endpoint.cache.prefix + "\0", revision=revision, limit=1)
     # The history of a cache that has not been loaded starts at 0.
-    in_cache = endpoint.cache.history.start > 0 and revision <= endpoint.cacher.revision
+    in_cache = endpoint.cache.history.start > 0 and revision <= cacher.revision
     cached = await _from_cache(endpoint, selection, revision, start, limit) if in_cache else None
     return cached or await _from_store(endpoint, selection, revision, start, limit)
 
 
 async def _from_store(endpoint: Endpoint, selection: Selection, revision: int, start: str, limit: int) -> Listing:
     """List from the store at ``revision``, reading pages until ``limit`` objects match."""
-    scope = selection.scope
-    prefix = endpoint.cache.prefix + scope
+    if _is_one_key(selection):
+        return await _one_from_store(endpoint, selection, revision, start)
+    prefix = endpoint.cache.prefix + selection.scope
     next_key = prefix + start
     bodies: list[bytes] = []
     while True:
@@ -212,14 +245,26 @@ async def _from_store(endpoint: Endpoint, selection: Selection, revision: int, s
         for i, item in enumerate(page.items):
             key = item.key[len(endpoint.cache.prefix) :]
             entry = Entry(key, await sliced(endpoint.codec.body, item.value, item.revision), item.revision)
-            if scope and not scope.endswith("/") and key != scope:
-                continue
             if selection.matches is None or selection.matches(endpoint.cache.attributes(entry)):
                 bodies.append(entry.body)
             if limit and len(bodies) == limit and (page.more or i + 1 < len(page.items)):
-                remaining = page.total - i - 1 if selection.matches is None else None
+                remaining = None if selection.has_selector else page.total - i - 1
                 token = Continue(revision, item.key[len(prefix) :] + "\0").encode()
                 return Listing(bodies, list_metadata(revision, token, remaining))
         if not page.more:
             return Listing(bodies, list_metadata(revision))
         next_key = page.items[-1].key + "\0"
+
+
+async def _one_from_store(endpoint: Endpoint, selection: Selection, revision: int, start: str) -> Listing:
+    """List the single object that a selection names, and none of those whose names only begin with its name."""
+    key = selection.scope
+    storage_key = endpoint.cache.prefix + key
+    page = await endpoint.store.range(storage_key, start=storage_key, revision=revision, limit=1)
+    bodies = []
+    for item in page.items:
+        if item.key == storage_key and key >= start:
+            entry = Entry(key, await sliced(endpoint.codec.body, item.value, item.revision), item.revision)
+            if selection.matches is None or selection.matches(endpoint.cache.attributes(entry)):
+                bodies.append(entry.body)
+    return Listing(bodies, list_metadata(revision or page.revision))

@@ -31,13 +31,17 @@ class Selection:
     - ``matches``: a predicate on an object's labels and fields, or None to select everything in scope.
     - ``terms``: the field and label values that ``matches`` requires, likely the most selective first.
     - ``index``: the term by which the cache indexes a watcher, or None.
+    - ``has_selector``: whether the request has a selector, even if ``scope`` alone expresses it.
     """
 
-    __slots__ = ("index", "matches", "scope", "terms")
+    __slots__ = ("has_selector", "index", "matches", "scope", "terms")
 
-    def __init__(self, scope: str, matches: Matches | None, index: Term | None = None, *others: Term) -> None:
+    def __init__(
+        self, scope: str, matches: Matches | None, index: Term | None = None, *others: Term, is_narrowed: bool = False
+    ) -> None:
         self.scope = scope
         self.matches = matches
+        self.has_selector = matches is not None or is_narrowed
         self.index = index
         self.terms = () if index is None else (index, *others)
 
@@ -74,9 +78,10 @@ def select(request: Request, strategy: Strategy) -> Selection:
         selected = (term.value for term in fields.terms if term.equal and term.field == "metadata.name")
         if next(selected, None) != info.name:
             raise errors.bad_request("fieldSelector metadata.name doesn't match requested name")
+    has_fields = not fields.empty
     scope, fields = _narrow(scope, fields, strategy)
     if fields.empty and labels.empty:
-        return Selection(scope, None)
+        return Selection(scope, None, is_narrowed=has_fields)
     terms = _terms(labels, fields)
     if fields.empty:
         return Selection(scope, lambda attributes: labels.matches(attributes.labels), *terms)

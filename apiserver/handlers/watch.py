@@ -12,12 +12,12 @@ from minik8s.apiserver.cacher.watcher import Representation
 from minik8s.apiserver.encoding.negotiation import Form, negotiate
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import sockets
-from minik8s.apiserver.handlers.listoptions import check_list_options, parse_resource_version
+from minik8s.apiserver.handlers.listoptions import check_list_options, parse_resource_version, with_watch_defaults
 from minik8s.apiserver.handlers.queryoptions import TableOptions, WatchOptions
-from minik8s.apiserver.handlers.read import protobuf_form
+from minik8s.apiserver.handlers.read import is_superseded, protobuf_form
 from minik8s.apiserver.handlers.selection import select
 from minik8s.apiserver.protobuf.encode import encode_body, encode_event
-from minik8s.apiserver.request import SEND_EVENTS, Request
+from minik8s.apiserver.request import SEND_EVENTS, Request, parse_int
 from minik8s.apiserver.response import JSON, PROTOBUF, Stream
 from minik8s.util.world import current_world
 
@@ -33,14 +33,15 @@ async def watch(request: Request, endpoint: Endpoint) -> Stream:
     """Serve a watch. With ``sendInitialEvents`` it is a streaming list: every object, a bookmark, then the changes."""
     form = _negotiate(request, endpoint)
     representation = _representation(request, endpoint, form)
-    check_list_options(request.query, watch=request.flag("watch"))  # upstream checks /watch/ paths as lists
+    options = watch_options(request)
     selection = select(request, endpoint.strategy)
-    options = WatchOptions.from_request(request)
     version = parse_resource_version(options.resource_version)
 
     # From here on, errors are sent as ERROR events in the stream, as upstream does.
     try:
         since = await _start_revision(endpoint, version, options.send_initial_events)
+        if is_superseded(endpoint):
+            return _stream(request, form, _no_events())  # its cache may get no more changes; the client asks again
         watcher = endpoint.cache.watch(selection.scope, selection.matches, representation, since, selection.index)
     except StatusError as error:
         return _stream(request, form, _error_event(error, form))
@@ -53,6 +54,15 @@ async def watch(request: Request, endpoint: Endpoint) -> Stream:
         return _stream(request, form, events.pulled())
     connection.on_lost(watcher.close)
     return _stream(request, form, events.pulled() if SEND_EVENTS in request.scope else events.pushed(connection))
+
+
+def watch_options(request: Request) -> WatchOptions:
+    """Return the options of a watch, with their defaults. Raise 400 or 422 if they are invalid."""
+    has_flag = request.flag("watch")  # upstream defaults and checks /watch/ paths as lists
+    query = with_watch_defaults(request.query) if has_flag else request.query
+    parse_int(query.get("limit", "0"))  # it has no effect, but must be a number
+    check_list_options(query, watch=has_flag)
+    return WatchOptions.model_validate(query)
 
 
 def _negotiate(request: Request, endpoint: Endpoint) -> Form:
@@ -87,8 +97,8 @@ async def _start_revision(endpoint: Endpoint, version: int | None, send_initial_
 
 
 def _timeout(options: WatchOptions) -> float:
-    seconds = options.timeout_seconds or 0
-    return float(seconds) if seconds > 0 else MIN_SECONDS * (1 + current_world().random.random())
+    """Return how long a watch lasts. As upstream, a negative timeout ends it at once."""
+    return options.timeout_seconds or MIN_SECONDS * (1 + current_world().random.random())
 
 
 def _stream(request: Request, form: Form, events: AsyncIterator[bytes]) -> Stream:
@@ -96,7 +106,11 @@ def _stream(request: Request, form: Form, events: AsyncIterator[bytes]) -> Strea
         return sockets.events(request, events)
     if form.protobuf:
         return Stream(events, content_type=PROTOBUF + _WATCH)
-    return Stream(events, content_type=JSON + _WATCH if "stream=watch" in request.header(b"accept") else JSON)
+    return Stream(events, content_type=JSON)
+
+
+async def _no_events() -> AsyncIterator[bytes]:
+    yield b""
 
 
 async def _error_event(error: StatusError, form: Form) -> AsyncIterator[bytes]:

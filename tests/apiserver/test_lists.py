@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
+from minik8s.apiserver.handlers.listoptions import Continue
 from tests.apiserver.conftest import Api
 from tests.apiserver.manifests import config_map, deployment, pod
 
@@ -227,3 +228,38 @@ async def test_requesting_a_list_as_a_single_partial_object_returns_406(api: Api
     headers = {"accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
     path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
     assert (await api.call("POST", path, review, 406, headers=headers))["reason"] == "NotAcceptable"
+
+
+async def test_a_full_page_has_a_token_if_any_object_follows_it(api: Api, ten: str) -> None:
+    full = await api.get(ten, limit=5, labelSelector="even=true")
+    last = await api.get(ten, limit=5, labelSelector="even=true", **{"continue": full["metadata"]["continue"]})
+    assert (len(names(full)), names(last), "continue" in last["metadata"]) == (5, [], False)
+    assert "continue" not in (await api.get(ten, limit=5, labelSelector="even=false"))["metadata"]
+    assert "continue" not in (await api.get(ten, limit=1, fieldSelector="metadata.name=c3"))["metadata"]
+
+
+async def test_a_selector_of_the_namespace_also_omits_remaining_item_count(api: Api, ten: str, namespace: str) -> None:
+    page = await api.get("/api/v1/configmaps", limit=1, fieldSelector=f"metadata.namespace={namespace}")
+    assert set(page["metadata"]) == {"resourceVersion", "continue"}
+
+
+async def test_a_continue_token_from_the_future_is_a_timeout(api: Api, ten: str) -> None:
+    status = await api.get(ten, code=504, **{"continue": Continue(10**12, "c1\0").encode()})
+    assert status["details"]["causes"][0]["reason"] == "ResourceVersionTooLarge"
+
+
+async def test_malformed_numbers_and_export_are_refused(api: Api, ten: str) -> None:
+    for text in ("", " 1", "1_0"):
+        await api.get(ten, code=400, limit=text)
+        await api.get(ten, code=400, timeoutSeconds=text)
+        await api.get(ten, code=400, watch="true", limit=text)
+    await api.get(f"{ten}/c1", code=400, export="true")
+    await api.get(f"{ten}/c1", export="false")
+
+
+async def test_a_wildcard_is_least_preferred_and_unknown_forms_are_refused(api: Api, ten: str) -> None:
+    assert (await api.call("GET", ten, headers={"accept": f"*/*,{TABLE}"}))["kind"] == "Table"
+    response = await api.http.get(ten, headers={"accept": "*/*, application/yaml"})
+    assert response.headers["content-type"] == "application/yaml"
+    for accept in ("application/json;g=meta.k8s.io", "application/json;stream=x"):
+        await api.call("GET", ten, code=406, headers={"accept": accept})

@@ -24,6 +24,9 @@ async def read_range(prefix, *, start, revision, limit):
         ("", None, 0, [("a/1 b/1 b/10 b/2 b/3 c/1", None)]),
         ("b/", None, 2, [("b/1 b/10", 2), ("b/2 b/3", None)]),
         ("b/1", None, 0, [("b/1", None)]),
+        ("b/1", None, 1, [("b/1", None)]),
+        ("b/1", lambda key: False, 1, [("", None)]),
+        ("b", None, 1, [("", None)]),
         ("", lambda key: key.endswith("1"), 2, [("a/1 b/1", None), ("c/1", None)]),
         ("b/", lambda key: key != "b/10", 2, [("b/1 b/2", None), ("b/3", None)]),
     ],
@@ -35,7 +38,7 @@ async def test_pages_hold_each_selected_object_once_and_count_the_rest(monkeypat
         codec=SimpleNamespace(body=lambda value, revision: value),
         store=SimpleNamespace(range=read_range),
     )
-    selection = SimpleNamespace(scope=scope, matches=matches)
+    selection = SimpleNamespace(scope=scope, matches=matches, has_selector=matches is not None)
     token = None
     for page in pages:
         start = Continue.decode(token).start if token else ""

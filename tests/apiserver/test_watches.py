@@ -165,6 +165,27 @@ async def test_initial_events_end_with_an_annotated_bookmark(api: Api, path: str
         assert await watch.take(1) == [("ADDED", "c")]
 
 
+@pytest.mark.parametrize("start", ["", "0"])
+async def test_a_watch_from_no_version_is_a_streaming_list(api: Api, path: str, start: str) -> None:
+    await api.create(path, config_map("a"))
+    await api.synced(path)
+    async with watching(api, path, resourceVersion=start, allowWatchBookmarks="true") as watch:
+        assert await watch.take(1) == [("ADDED", "a")]
+        assert (await watch.next())["object"]["metadata"]["annotations"] == {"k8s.io/initial-events-end": "true"}
+    await api.get(path, code=422, watch="true", resourceVersion=start, **{"continue": "any"})
+
+
+async def test_a_json_watch_has_the_plain_media_type(api: Api, path: str) -> None:
+    accept = {"accept": "application/json;stream=watch"}
+    async with api.http.stream("GET", path, params={"watch": "true"}, headers=accept) as response:
+        assert response.headers["content-type"] == "application/json"
+
+
+async def test_a_negative_timeout_ends_a_watch_at_once(api: Api, path: str) -> None:
+    async with watching(api, path, timeoutSeconds=-1) as watch:
+        assert await watch.rest() == []
+
+
 async def test_send_initial_events_requires_resource_version_match(api: Api, path: str) -> None:
     status = await api.get(path, code=422, watch="true", sendInitialEvents="true")
     assert "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan" in status["message"]
