@@ -6,6 +6,7 @@ Matching takes linear time, so untrusted patterns are safe. The library is impor
 from collections.abc import Callable
 from functools import lru_cache
 
+from minik8s.apimachinery.regexpsyntax import to_re2, tokens
 from minik8s.util import optional
 
 #: Larger programs use a plain search, which is slower but never runs out of memory. Real patterns are far smaller.
@@ -13,6 +14,8 @@ _LARGE_PROGRAM = 10_000
 #: The DFA cache size for small programs; RE2 resets the cache when it is full. Its default is 8 MB.
 _SMALL_PROGRAM = 1000
 _SMALL_MEMORY = 1 << 20
+#: RE2 compiles a Unicode class to over a thousand instructions, and Go to one. This suffices for ``\p{L}{1,1000}``.
+_LARGE_MEMORY = 32 << 20
 
 #: Maps RE2's error messages to Go's.
 _GO_MESSAGES = {
@@ -47,6 +50,11 @@ def matcher(pattern: str) -> Callable[[str], bool]:
     options = re2.Options()
     options.log_errors = False
     options.never_capture = True
+    default_memory = options.max_mem
+    has_unicode_class = "\\p" in pattern or "\\P" in pattern
+    if has_unicode_class:
+        pattern = to_re2(pattern)
+        options.max_mem = _LARGE_MEMORY
     try:
         compiled = re2.compile(pattern, options)
     except re2.error as error:
@@ -54,13 +62,19 @@ def matcher(pattern: str) -> Callable[[str], bool]:
     if compiled.programsize > _LARGE_PROGRAM:
         return lambda text: compiled.search(text) is not None
     # A one-pattern set is ten times faster, because it does not locate the match.
-    if compiled.programsize < _SMALL_PROGRAM:
-        options.max_mem = _SMALL_MEMORY
+    options.max_mem = _SMALL_MEMORY if compiled.programsize < _SMALL_PROGRAM else default_memory
     pattern_set = re2.Set.SearchSet(options)
     pattern_set.Add(pattern)
     pattern_set.Compile()
     find = pattern_set.Match
     return lambda text: bool(find(text))
+
+
+def validate_pattern(pattern: str) -> None:
+    """Raise PatternError unless Go compiles the pattern. ``matcher`` also accepts RE2's ``\\C``, for stored schemas."""
+    matcher(pattern)
+    if r"\C" in pattern and r"\C" in tokens(pattern):
+        raise PatternError(_error_message(r"invalid escape sequence: \C"))
 
 
 def _error_message(text: str) -> str:

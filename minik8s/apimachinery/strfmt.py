@@ -1,6 +1,6 @@
 """Validators for the string formats of OpenAPI schemas. Upstream: kube-openapi's ``strfmt``.
 
-Unknown formats are ignored, as are numeric ones such as ``int32``. Every validator runs in linear time.
+Every validator runs in linear time.
 """
 
 import re
@@ -8,6 +8,7 @@ from collections.abc import Callable
 from datetime import date
 from ipaddress import ip_address
 
+from minik8s.apimachinery import names
 from minik8s.apimachinery.patterns import matcher
 from minik8s.util.formats.duration import MAX_NANOSECONDS, parse_nanoseconds
 
@@ -33,7 +34,7 @@ _CARD = re.compile(
 _TIME = re.compile(r"([0-9]{2}):([0-9]{2}):([0-9]{2})(.[0-9]+)?(z|[+-][0-9]{2}:[0-9]{2})")
 _BASE64 = re.compile(r"[A-Za-z0-9+/]+={0,2}")
 _MAC = re.compile(
-    r"[0-9a-fA-F]{2}(:[0-9a-fA-F]{2})+|[0-9a-fA-F]{2}(-[0-9a-fA-F]{2})+|[0-9a-fA-F]{4}(\.[0-9a-fA-F]{4})+"
+    r"[0-9a-fA-F]{2}(:[0-9a-fA-F]{2})+|[0-9a-fA-F]{2}(-[0-9a-fA-F]{2})+|[0-9a-fA-F]{4}(\.[0-9a-fA-F]{4})+|[0-9a-fA-F]+"
 )
 
 
@@ -61,7 +62,8 @@ def _strip_leading_zeros(text: str) -> str:
     first, *rest = text.split(".")
     if not rest:
         return text
-    return ".".join([first if ":" in first else _strip_octet(first), *map(_strip_octet, rest)])
+    groups, colon, first = first.rpartition(":")
+    return groups + colon + ".".join(map(_strip_octet, (first, *rest)))
 
 
 def _strip_octet(number: str) -> str:
@@ -197,7 +199,7 @@ def _is_host(text: str) -> bool:
     _, colon, port = text.rpartition(":")
     if colon and not re.fullmatch("[0-9]*", port):
         return False
-    return re.search(r"[\s\\^`{|}#]|%(?![89A-Fa-f][0-9A-Fa-f])", text) is None
+    return re.search(r"[\s\\^`{|}#\[]|%(?![89A-Fa-f][0-9A-Fa-f])", text) is None
 
 
 #: Anything but controls, spaces and specials. A class that listed all of Unicode would take 20 ms to compile.
@@ -238,6 +240,8 @@ _FORMATS: dict[str, Format] = {
     "isbn": lambda text: _isbn10(text) or _isbn13(text),
     "isbn10": _isbn10,
     "isbn13": _isbn13,
+    "k8slongname": lambda text: not names.dns1123_subdomain(text),
+    "k8sshortname": lambda text: not names.dns1123_label(text),
     "mac": _mac,
     "password": lambda text: True,
     "rgbcolor": _fullmatch(rf"rgb\(\s*{_RGB_CHANNEL}\s*,\s*{_RGB_CHANNEL}\s*,\s*{_RGB_CHANNEL}\s*\)"),

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.apimachinery.patterns import PatternError, matcher
+from minik8s.apimachinery.patterns import PatternError, matcher, validate_pattern
 from minik8s.apimachinery.strfmt import format_named
 
 FORMATS = {
@@ -16,16 +16,21 @@ FORMATS = {
     "email": (["a@b", "A B <a@b.c>", '"a b"@c', "a@[1.2.3.4]"], ["a", "a b@c", "a..b@c", "<a@b", "a@b, c@d"]),
     "hexcolor": (["#fff", "FFFFFF"], ["#ffff", "ggg"]),
     "hostname": (["a.example.com", "localhost", "ä.de"], ["a_b.c", "-a", "a" * 64, ""]),
-    "ipv4": (["1.2.3.4", "01.02.03.04", "::ffff:1.2.3.4"], ["1.2.3", "256.1.1.1", "::1"]),
+    "ipv4": (["1.2.3.4", "01.02.03.04", "::ffff:01.2.3.4"], ["1.2.3", "256.1.1.1", "::1"]),
     "ipv6": (["::1", "1:2:3:4:5:6:7:8"], ["1.2.3.4", "fe80::1%eth0", "1::2::3"]),
     "isbn": (["0321751043", "978-0321751041"], ["0321751044"]),
     "isbn10": (["080442957X"], ["978-0321751041"]),
     "isbn13": (["978-0321751041"], ["0321751043"]),
-    "mac": (["01:23:45:67:89:ab", "0123.4567.89ab"], ["01:23:45:67:89", "01:23-45:67:89:ab"]),
+    "k8s-long-name": (["a", "a.b-c", "a" * 253], ["", "A", "a..b", "a" * 254]),
+    "k8s-short-name": (["a", "0-a", "a" * 63], ["", "a.b", "a-", "a" * 64]),
+    "mac": (["01:23:45:67:89:ab", "0123.4567.89ab", "0123456789ab"], ["01:23:45:67:89", "01:23-45:67:89:ab", "0123"]),
     "password": (["", "anything"], []),
     "rgbcolor": (["rgb( 1 , 2,255)"], ["rgb(256,1,1)", "rgb(1,2)"]),
     "ssn": (["123-45-6789"], ["123456789"]),
-    "uri": (["http://a/b?c", "/a b", "mailto:a", "http://[::1]:80/"], ["a/b", "http://a b", "http://a:b", "/%zz", ""]),
+    "uri": (
+        ["http://a/b?c", "/a b", "mailto:a", "http://[::1]:80/"],
+        ["a/b", "http://a b", "http://a:b", "/%zz", "s://a["],
+    ),
     "uuid": (["123E4567E89B12D3A456426614174000"], ["123e4567-e89b-12d3-a456-42661417400"]),
     "uuid3": (["123e4567-e89b-32d3-a456-426614174000"], ["123e4567-e89b-42d3-a456-426614174000"]),
     "uuid4": (["123e4567-e89b-42d3-a456-426614174000"], ["123e4567-e89b-42d3-c456-426614174000"]),
@@ -69,3 +74,34 @@ def test_very_large_pattern_still_matches() -> None:
     text = ("a" + "b" * 500 + "c") * 30
     assert large(text)
     assert not large(text + "c")
+
+
+@pytest.mark.parametrize(
+    ("pattern", "right", "wrong"),
+    [
+        (r"\p{Letter}", "ä", "1"),
+        (r"\p{^letter}", "1", "ä"),
+        (r"\P{Uppercase Letter}", "a", "A"),
+        (r"\pl", "a", "1"),
+        (r"\p{greek}", "λ", "l"),
+        (r"\p{ASCII}", "a", "ä"),
+        (r"[]\P{ASCII}]", "ä", "a"),
+        (r"[[:digit:]\p{LC}]", "a", "あ"),
+        (r"[1]\P{LC}", "1あ", "1a"),
+        (r"\p{Assigned}", "a", "\u0378"),
+        (r"\p{Cn}", "\u0378", "a"),
+        (r"\Q\p{Letter}\E", r"\p{Letter}", "a"),
+        (r"\\p{2}", r"\pp", "a"),
+        (r"^[\p{L}\p{N}_]{1,512}$", "ä1", "-"),
+    ],
+)
+def test_patterns_have_gos_unicode_classes(pattern: str, right: str, wrong: str) -> None:
+    assert matcher(pattern)(right)
+    assert not matcher(pattern)(wrong)
+
+
+def test_any_byte_escape_is_refused_but_still_matches_for_stored_schemas() -> None:
+    with pytest.raises(PatternError, match="invalid escape sequence"):
+        validate_pattern(r"a\C")
+    validate_pattern(r"\\C\Q\C\E")
+    assert matcher(r"a\C")("ab")
