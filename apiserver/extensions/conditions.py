@@ -9,7 +9,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import aggregate, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.schema import validate_structural
-from minik8s.apiserver.extensions.validation import approval, is_protected
+from minik8s.apiserver.extensions.validation import approval, ca_bundle_problem, is_protected
 
 #: Field of ``spec.names`` -> the condition's reason when that name conflicts.
 _NAMES = (("plural", "PluralConflict"), ("singular", "SingularConflict"), ("shortNames", "ShortNamesConflict"))
@@ -28,7 +28,7 @@ def accept(crd: Object, others: Iterable[Object]) -> tuple[Object, Object]:
     accepted = (crd.get("status") or {}).get("acceptedNames") or {}
     resources: set[str | None] = set()
     kinds: set[str | None] = set()
-    for names in others:
+    for names in (accepted, *others):  # one of its own names cannot be taken for another purpose either
         resources.update((names.get("plural"), names.get("singular")), names.get("shortNames") or ())
         kinds.update((names.get("kind"), names.get("listKind")))
 
@@ -61,21 +61,15 @@ def _name_conflict(requested: str | list[str] | None, accepted: str | list[str] 
 
 
 def status(crd: Object, others: Iterable[Object], now: str) -> Object:
-    """Return a CRD's complete status, established if its names are free. ``others`` holds the accepted names of the
-    group's other CRDs.
+    """Return a CRD's complete status, established if its names are free and its CA bundle is valid. ``others`` holds
+    the accepted names of the group's other CRDs.
     """
     new_status: Object = {**(crd.get("status") or {})}
     new_status["conditions"] = [dict(c) for c in new_status.get("conditions") or ()]
     new_status["acceptedNames"], names_accepted = accept(crd, others)
     meta.set_condition(new_status, names_accepted, now)
     if not meta.condition_is_true(crd, "Established"):
-        if names_accepted["status"] == "True":
-            reason = "InitialNamesAccepted"
-            text = "the initial names have been accepted"
-        else:
-            reason = "NotAccepted"
-            text = "not all names are accepted"
-        meta.set_condition(new_status, condition("Established", names_accepted["status"] == "True", reason, text), now)
+        meta.set_condition(new_status, _established(crd["spec"], has_names=names_accepted["status"] == "True"), now)
     if is_protected(crd["spec"]["group"]):
         state, reason, text = approval(meta.annotations(crd))
         approval_condition = condition("KubernetesAPIApprovalPolicyConformant", state == "True", reason, text)
@@ -85,6 +79,14 @@ def status(crd: Object, others: Iterable[Object], now: str) -> Object:
     else:
         meta.remove_condition(new_status, "NonStructuralSchema")
     return new_status
+
+
+def _established(spec: Object, *, has_names: bool) -> Object:
+    if not has_names:
+        return condition("Established", False, "NotAccepted", "not all names are accepted")
+    if ca_bundle_problem(spec.get("conversion") or {}):
+        return condition("Established", False, "InvalidCABundle", "The conversion webhook CABundle is invalid")
+    return condition("Established", True, "InitialNamesAccepted", "the initial names have been accepted")
 
 
 def _violations(spec: Object) -> list[str]:

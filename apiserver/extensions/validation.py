@@ -5,6 +5,7 @@ If all versions have the same schema, subresources, columns or selectable fields
 top-level path (``spec.validation``) rather than a version's (``spec.versions[0].schema``). So does this module.
 """
 
+import base64
 from collections.abc import Iterator
 from typing import Any
 from urllib.parse import urlsplit
@@ -15,7 +16,9 @@ from minik8s.api.validation.rules import unchanged
 from minik8s.apimachinery import errors, meta, names
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.strfmt import format_named
 from minik8s.apiserver.extensions import schema as schemas
+from minik8s.net.x509.verify import Pool
 from minik8s.util.formats import jsonvalue
 
 APPROVED = "api-approved.kubernetes.io"
@@ -127,10 +130,14 @@ def _version_fields(versions: list[Object]) -> Iterator[tuple[str, str, Object]]
     A field that is equal in all versions is yielded once, with its top-level path.
     """
     for field, shared in _SHARED.items():
-        if versions and all(jsonvalue.equal(v.get(field), versions[0].get(field)) for v in versions):
+        if _is_shared(versions, field):
             yield field, f"spec.{shared}", versions[0]
         else:
             yield from ((field, f"spec.versions[{i}].{field}", v) for i, v in enumerate(versions))
+
+
+def _is_shared(versions: list[Object], field: str) -> bool:
+    return bool(versions) and all(jsonvalue.equal(v.get(field), versions[0].get(field)) for v in versions[1:])
 
 
 def _validate_versions(spec: Object, versions: list[Object], old: Object | None) -> list[FieldError]:
@@ -142,39 +149,58 @@ def _validate_versions(spec: Object, versions: list[Object], old: Object | None)
         if "openAPIV3Schema" not in (version.get("schema") or {}):
             field_errors.append(required(f"spec.versions[{i}].schema.openAPIV3Schema"))
 
-    old_versions = {v["name"]: v for v in old["spec"]["versions"]} if old is not None else {}
+    old_versions = old["spec"]["versions"] if old is not None else []
     for field, path, version in _version_fields(versions):
         value = version.get(field)
         if not value:
             continue
         if field == "schema":
-            field_errors += _validate_schema(version, path, old_versions.get(version.get("name", "")))
+            field_errors += _validate_schema(version, path, versions, old_versions)
         elif field == "subresources":
             field_errors += _validate_scale(value.get("scale"), f"{path}.scale")
         elif field == "selectableFields":
-            field_errors += _validate_selectable(
-                value, (version.get("schema") or {}).get("openAPIV3Schema") or {}, path
-            )
+            schema = (version.get("schema") or {}).get("openAPIV3Schema") or {}
+            problem = _selectable_placement_problem(versions)
+            # stored by <= 0.7.0: a CRD may already have this problem
+            if problem and problem != _selectable_placement_problem(old_versions):
+                field_errors.append(invalid_value(path, "", problem))
+            else:
+                field_errors += _validate_selectable(value, schema, path)
         else:
             for i, column in enumerate(value):
                 field_errors += _validate_column(column, f"{path}[{i}]")
     return field_errors
 
 
-def _validate_schema(version: Object, path: str, old: Object | None) -> list[FieldError]:
-    """Validate a version's schema, unless it is unchanged from ``old``."""
-    if old is not None and jsonvalue.equal(old.get("schema"), version["schema"]):
-        return []
-    has_status = "status" in (version.get("subresources") or {})
+def _validate_schema(
+    version: Object, path: str, versions: list[Object], old_versions: list[Object]
+) -> list[FieldError]:
+    """Validate a version's schema. If it is unchanged, only check that it allows a new ``status`` subresource."""
     root = version["schema"].get("openAPIV3Schema")
-    return schemas.check(root, f"{path}.openAPIV3Schema", has_status=has_status) if root is not None else []
+    if root is None:
+        return []
+    path = f"{path}.openAPIV3Schema"
+    has_status = _has_status(version, versions)
+    old = next((v for v in old_versions if v["name"] == version.get("name")), None)
+    if old is None or not jsonvalue.equal(old.get("schema"), version["schema"]):
+        return schemas.check(root, path, has_status=has_status)
+    return schemas.validate_root_with_status(root, path) if has_status and not _has_status(old, old_versions) else []
+
+
+def _has_status(version: Object, versions: list[Object]) -> bool:
+    """Return whether a version's schema is used with the ``status`` subresource; a shared one, by any version."""
+    if "status" in (version.get("subresources") or {}):
+        return True
+    return any("status" in (v.get("subresources") or {}) for v in versions) and _is_shared(versions, "schema")
 
 
 def _validate_deprecation(version: Object, path: str) -> list[FieldError]:
     warning = version.get("deprecationWarning")
     if warning is None:
         return []
-    problems = [] if version.get("deprecated") else ["can only be set for deprecated versions"]
+    if not version.get("deprecated"):
+        return [invalid_value(path, warning, "can only be set for deprecated versions")]
+    problems: list[str] = []
     if len(warning.encode()) > _MAX_WARNING_LENGTH:
         problems.append(f"must be <= {_MAX_WARNING_LENGTH} characters long")
     if not warning:
@@ -227,6 +253,19 @@ def _validate_column(column: Object, path: str) -> list[FieldError]:
     return field_errors
 
 
+def _selectable_placement_problem(versions: list[Object]) -> str:
+    """Return upstream's error if the versions share their selectable fields but not their schema, or the reverse.
+
+    Upstream moves what all versions share to the top level, and then looks for the schema beside the fields.
+    """
+    if not any(version.get("selectableFields") for version in versions):
+        return ""
+    has_shared_schema = _is_shared(versions, "schema")
+    if _is_shared(versions, "selectableFields"):
+        return "" if has_shared_schema else "may only be set when validations.schema is included"
+    return "may only be set when `version.schema.openAPIV3Schema` is not included" if has_shared_schema else ""
+
+
 def _validate_selectable(fields: list[Object], schema: Object, path: str) -> list[FieldError]:
     field_errors: list[FieldError] = []
     distinct: set[str] = set()
@@ -259,6 +298,7 @@ def _validate_selectable(fields: list[Object], schema: Object, path: str) -> lis
 def _validate_conversion(conversion: Object, old: Object | None) -> list[FieldError]:
     path = "spec.conversion"
     webhook = conversion.get("webhook")
+    old_conversion = (old["spec"].get("conversion") or {}) if old is not None else {}
     field_errors = _validate_choice(f"{path}.strategy", conversion.get("strategy", ""), ("None", "Webhook"))
     versions = (webhook or {}).get("conversionReviewVersions") or []
     client = (webhook or {}).get("clientConfig")
@@ -273,7 +313,21 @@ def _validate_conversion(conversion: Object, old: Object | None) -> list[FieldEr
         field_errors.append(required(f"{path}.webhookClientConfig", "required when strategy is set to Webhook"))
     else:
         field_errors += validate_client(client, f"{path}.webhookClientConfig")
+        # Until a CRD is established, its bundle may be a placeholder that a CA injector replaces.
+        must_stay_valid = old is not None and meta.condition_is_true(old, "Established")
+        if must_stay_valid and (problem := ca_bundle_problem(conversion)) and not ca_bundle_problem(old_conversion):
+            field_errors.append(invalid_value(f"{path}.webhookClientConfig.caBundle", client["caBundle"], problem))
     return field_errors + _validate_review_versions(versions, f"{path}.conversionReviewVersions", old)
+
+
+def ca_bundle_problem(conversion: Object) -> str:
+    """Return why the ``caBundle`` in a CRD's ``spec.conversion`` is unusable; empty if it is usable or absent."""
+    if bundle := ((conversion.get("webhook") or {}).get("clientConfig") or {}).get("caBundle"):
+        try:
+            Pool.from_pem(base64.b64decode(bundle))
+        except ValueError as error:
+            return str(error)
+    return ""
 
 
 def _validate_review_versions(versions: list[str], path: str, old: Object | None) -> list[FieldError]:
@@ -345,13 +399,19 @@ def approval(annotations: dict[str, str]) -> tuple[str, str, str]:
         return "False", "MissingAnnotation", f"{needs}, {_SEE}"
     if annotation.startswith("unapproved"):
         return "False", "UnapprovedAnnotation", f"not approved: {errors.quote(annotation)}"
-    try:
-        url = urlsplit(annotation)
-    except ValueError:
-        url = urlsplit("")
-    if url.scheme and url.netloc:
+    if _is_url(annotation):
         return "True", "ApprovedAnnotation", f"approved in {annotation}"
     return "False", "InvalidAnnotation", f'{needs} with either a URL or a reason starting with "unapproved", {_SEE}'
+
+
+def _is_url(text: str) -> bool:
+    is_uri = format_named("uri")
+    assert is_uri is not None
+    try:
+        url = urlsplit(text)
+    except ValueError:
+        return False
+    return is_uri(text) and bool(url.scheme and url.netloc.rpartition("@")[2])
 
 
 def _validate_approval(new: Object, old: Object | None) -> list[FieldError]:

@@ -9,6 +9,7 @@ from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column
 from minik8s.apiserver.registry.strategy import NAME, Strategy
+from minik8s.util.formats import jsonvalue
 from minik8s.util.world import current_world
 
 #: Keeps a deleted CRD until its custom resources are gone.
@@ -35,12 +36,15 @@ class CustomResourceDefinitionStrategy(Strategy):
     columns = (NAME, Column("Created At", _created_cell, "date", description=objectmeta.CREATED_DESCRIPTION))
 
     def default(self, obj: Object) -> None:
-        spec = obj["spec"]
+        spec = jsonvalue.without_whole_floats(obj["spec"])
+        obj["spec"] = spec
         crd_names = spec.setdefault("names", {})
         if kind := crd_names.get("kind"):
             crd_names["singular"] = crd_names.get("singular") or kind.lower()
             crd_names["listKind"] = crd_names.get("listKind") or f"{kind}List"
         conversion = spec.setdefault("conversion", {"strategy": "None"})
+        if conversion.get("webhook") == {"conversionReviewVersions": []}:  # an empty one, as it is decoded
+            del conversion["webhook"]
         service = ((conversion.get("webhook") or {}).get("clientConfig") or {}).get("service")
         if service is not None:
             service.setdefault("port", 443)
@@ -56,10 +60,6 @@ class CustomResourceDefinitionStrategy(Strategy):
         stored_versions = list(old["status"].get("storedVersions") or ())
         new["status"] = {**old["status"], "storedVersions": stored_versions}
         _record_storage_version(new)
-
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
-        super().prepare_for_status_update(new, old)
-        objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
     def before_delete(self, obj: Object) -> None:
         if meta.is_deleting(obj):
@@ -90,6 +90,13 @@ class CustomResourceDefinitionStrategy(Strategy):
         from minik8s.apiserver.extensions import validation  # noqa: PLC0415
 
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + validation.validate(new, old)
+
+    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+        from minik8s.apiserver.extensions.schema.warnings import schema_warnings  # noqa: PLC0415
+
+        warnings = schema_warnings(obj)
+        known = set(schema_warnings(old)) if warnings and old is not None else set()
+        return [warning for warning in warnings if warning not in known]
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         from minik8s.apiserver.extensions import validation  # noqa: PLC0415

@@ -10,7 +10,7 @@ from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.defaults import validate_defaults
 from minik8s.apiserver.extensions.schema.invariants import validate_structural
 from minik8s.apiserver.extensions.schema.keywords import SchemaContext, validate_keywords
-from minik8s.apiserver.extensions.schema.node import Node, is_plain
+from minik8s.apiserver.extensions.schema.node import Node, subschemas
 from minik8s.apiserver.extensions.schema.reporting import limit_errors, literal
 
 #: The root keywords allowed with ``/status``, whose schema is split off the root and so cannot be constrained by other
@@ -31,13 +31,16 @@ def check(schema: Object, path: str, *, has_status: bool = False) -> list[FieldE
 
     ``has_status`` says whether the version has the ``status`` subresource.
     """
-    errors = _validate_root_with_status(schema, path) if has_status else []
+    errors = validate_root_with_status(schema, path) if has_status else []
     if schema.get("nullable"):
         errors.append(forbidden_field(f"{path}.nullable", "nullable cannot be true at the root"))
     root_path = Path().field(path)
-    if not _has_unsupported_keywords(schema):
-        errors += validate_structural(schema, path) or limit_errors(validate_defaults(schema, Node(schema), root_path))
+    unsupported = _unsupported_keyword(schema)
+    if not unsupported:
+        errors += validate_structural(schema, path) or _validate_defaults(schema, root_path)
     errors += limit_errors(validate_keywords(schema, root_path, SchemaContext(root=True)))
+    if unsupported and not errors:
+        return [invalid_value(path, "", f"OpenAPIV3Schema '{unsupported.removeprefix('$')}' is not supported")]
     if errors or RULED not in orjson.dumps(schema):
         return errors
     from minik8s.apiserver.extensions.rules import validate_rules  # noqa: PLC0415 - loads the type checker
@@ -45,7 +48,8 @@ def check(schema: Object, path: str, *, has_status: bool = False) -> list[FieldE
     return limit_errors(validate_rules(schema, path))
 
 
-def _validate_root_with_status(schema: Object, path: str) -> list[FieldError]:
+def validate_root_with_status(schema: Object, path: str) -> list[FieldError]:
+    """Return the errors that a schema has only in a version with the ``status`` subresource."""
     kind = schema.get("type")
     if kind and kind != "object":
         detail = 'only "object" is allowed as the type at the root of the schema if the status subresource is enabled'
@@ -57,36 +61,29 @@ def _validate_root_with_status(schema: Object, path: str) -> list[FieldError]:
     return [invalid_value(path, literal(schema), detail)]
 
 
+def _validate_defaults(schema: Object, path: Path) -> list[FieldError]:
+    root = Node({**schema, "x-kubernetes-embedded-resource": True})  # a default at the root is a whole resource
+    return limit_errors(validate_defaults(schema, root, path))
+
+
 def _go_name(keyword: str) -> str:
     """Return a keyword's Go field name, such as ``MaxItems`` or ``XValidations``."""
     parts = keyword.replace("x-kubernetes-", "x-").split("-")
     return "".join(part[0].upper() + part[1:] for part in parts)
 
 
-def _has_unsupported_keywords(schema: Object) -> bool:
-    """Return whether the schema uses keywords that a structural schema cannot represent; ``validate_keywords`` reports
-    them.
-    """
-    pending = [schema]
-    while pending:
-        current = pending.pop()
-        if is_plain(current):
-            continue
-        if any(
-            current.get(keyword)
-            for keyword in ("id", "$schema", "$ref", "patternProperties", "dependencies", "definitions")
-        ):
-            return True
-        if current.get("additionalItems") is not None or isinstance(current.get("items"), list):
-            return True
+def _unsupported_keyword(schema: Object) -> str:
+    """Return a keyword of the schema that a structural schema cannot represent, or an empty string."""
+    for current in subschemas(schema):
+        for keyword in ("id", "$schema", "$ref", "patternProperties", "dependencies", "definitions"):
+            if current.get(keyword):
+                return keyword
+        if current.get("additionalItems") is not None:
+            return "additionalItems"
+        if not isinstance(current.get("items", {}), dict):
+            return "items"
+        if not isinstance(current.get("additionalProperties", True), dict | bool):
+            return "additionalProperties"
         if current.get("x-kubernetes-preserve-unknown-fields") is False:
-            return True
-        pending += (current.get("properties") or {}).values()
-        for junctor in ("allOf", "anyOf", "oneOf"):
-            pending += current.get(junctor) or ()
-        pending += [
-            current[keyword]
-            for keyword in ("items", "not", "additionalProperties")
-            if isinstance(current.get(keyword), dict)
-        ]
-    return False
+            return "x-kubernetes-preserve-unknown-fields"
+    return ""

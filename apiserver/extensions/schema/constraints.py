@@ -22,6 +22,9 @@ from minik8s.util.formats import jsonvalue
 
 #: The type of a schema node.
 N = TypeVar("N")
+#: The reason of a number that its type or format cannot hold. Upstream gives such errors no field, and ends their
+#: message with the path.
+OUT_OF_RANGE: Final = "OutOfRange"
 
 
 class Problem(NamedTuple):
@@ -40,8 +43,26 @@ def mistyped(value: Any, says: str) -> Problem:
     return Problem("FieldValueTypeInvalid", value, "", f" in body must be of type {says}")
 
 
+def out_of_range(label: str, kind: str, format_name: str = "") -> Problem:
+    form = f"with format {format_name}" if format_name else "(default format)"
+    return Problem(OUT_OF_RANGE, "", f"{label} value must be of type {kind} {form} in ")
+
+
 def _invalid(value: Any, detail: str) -> Problem:
     return Problem("FieldValueInvalid", value, "", f" in body {detail}")
+
+
+#: The formats that each numeric type can have.
+_NUMERIC_FORMATS: Final = {"integer": ("int32", "int64"), "number": ("float", "double")}
+#: The least magnitude that rounds to infinity as a float32.
+_FLOAT32_OVERFLOW: Final = 2**128 - 2**103
+
+
+def is_known_format(kind: str, name: str) -> bool:
+    """Return whether a format applies to a schema of type ``kind``, which may be empty. Other formats are ignored."""
+    if kind in ("", "string"):
+        return format_named(name) is not None
+    return name in _NUMERIC_FORMATS.get(kind, ())
 
 
 _COUNTS: Final = ("minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties")
@@ -55,9 +76,9 @@ class ValueValidation(Generic[N]):
     """The value constraints of one schema; a field is None or empty if the schema lacks that keyword."""
 
     __slots__ = (
-        "above", "all_of", "any_of", "below", "choices", "enum", "format_name", "known", "max_items", "max_length",
-        "max_properties", "maximum", "min_items", "min_length", "min_properties", "minimum", "multiple_of",
-        "negated", "one_of", "pattern", "unique",
+        "above", "all_of", "any_of", "below", "choices", "enum", "format_name", "kind", "known", "max_items",
+        "max_length", "max_properties", "maximum", "min_items", "min_length", "min_properties", "minimum",
+        "misfits", "multiple_of", "negated", "one_of", "pattern", "unique",
     )  # fmt: skip
 
     @staticmethod
@@ -68,8 +89,10 @@ class ValueValidation(Generic[N]):
     def __init__(self, schema: Object, node_of: Callable[[Object], N]) -> None:
         get = schema.get
         name: str = get("format") or ""
-        #: The format as the schema spells it; empty if upstream does not know it.
-        self.format_name = name if name and format_named(name) is not None else ""
+        #: The schema's type; empty unless it has exactly one.
+        self.kind: str = "" if get("x-kubernetes-int-or-string") else get("type") or ""
+        #: The format as the schema spells it; empty if upstream ignores it.
+        self.format_name = name if name and is_known_format(self.kind, name) else ""
         self.min_length = get("minLength")
         self.max_length = get("maxLength")
         self.min_items = get("minItems")
@@ -80,6 +103,8 @@ class ValueValidation(Generic[N]):
         self.minimum = get("minimum")
         self.maximum = get("maximum")
         self.multiple_of = get("multipleOf")
+        #: A problem for each bound that is itself outside the type's range. Every number has these problems.
+        self.misfits = tuple(self._out_of_range(label) for label in self._misfit_labels())
         #: Whether the minimum and the maximum are exclusive.
         self.above = get("exclusiveMinimum") is True
         self.below = get("exclusiveMaximum") is True
@@ -92,6 +117,23 @@ class ValueValidation(Generic[N]):
         self.any_of = tuple(map(node_of, get("anyOf") or ()))
         self.one_of = tuple(map(node_of, get("oneOf") or ()))
         self.negated: N | None = node_of(schema["not"]) if get("not") is not None else None
+
+    def _misfit_labels(self) -> Iterator[str]:
+        bounds = {"MultipleOf": self.multiple_of, "Minimum boundary": self.minimum, "Maximum boundary": self.maximum}
+        for label, bound in bounds.items():
+            # Upstream reads a bound as a float64, so that int64's own limits overflow. Here they are valid.
+            is_int64_limit = self.format_name != "int32" and bound is not None and abs(float(bound)) == 1 << 63
+            if bound is not None and not is_int64_limit and not self._is_in_range(bound):
+                yield label
+
+    def _is_in_range(self, number: float) -> bool:
+        if self.kind == "integer":
+            limit = 1 << 31 if self.format_name == "int32" else 1 << 63
+            return -limit <= number < limit and number == int(number)
+        return self.format_name != "float" or abs(number) < _FLOAT32_OVERFLOW
+
+    def _out_of_range(self, label: str) -> Problem:
+        return out_of_range(label, self.kind, self.format_name)
 
     # Each of these methods checks one group of keywords, in upstream's order.
 
@@ -112,7 +154,10 @@ class ValueValidation(Generic[N]):
                 yield mistyped(value, f"{self.format_name}: {quote(value)}")
 
     def number(self, value: float) -> Iterator[Problem]:
-        """Check a number against its bounds, which are truncated if the value is an integer."""
+        """Check a number against its format's range and its bounds, which are truncated if the value is an integer."""
+        if not self._is_in_range(value):
+            yield self._out_of_range("Checked")
+        yield from self.misfits
         convert: Callable[[float], float] = int if type(value) is int else float
         if self.multiple_of is not None:
             factor = convert(self.multiple_of)

@@ -12,7 +12,6 @@ from minik8s.apiserver.extensions.schema.node import Node
 from minik8s.apiserver.extensions.schema.pruning import META, prune
 from minik8s.apiserver.extensions.schema.reporting import literal
 from minik8s.apiserver.extensions.schema.validation import violations
-from minik8s.util.formats import jsonvalue
 from minik8s.util.preemption import checkpoint
 
 
@@ -46,9 +45,7 @@ def validate_defaults(
 def _default_errors(node: Node, default_path: Path) -> Iterator[FieldError]:
     assert node.own_default is not None
     value = node.own_default()
-    pruned = node.own_default()
-    prune(node, pruned)
-    if not jsonvalue.equal(pruned, value):
+    if prune(node, node.own_default()):
         yield invalid_value(str(default_path), literal(value), "must not have unknown fields")
     try:
         decode_embedded(node, value, default_path)

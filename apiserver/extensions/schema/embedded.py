@@ -105,8 +105,12 @@ def _resource_errors(resource: Object, path: Path) -> Iterator[FieldError]:
         elif name == "metadata" and isinstance(value, dict):
             metadata = {**value, "name": value.get("name") or "fakename"}
             namespaced = bool(value.get("namespace"))
-            for error in objectmeta.validate(metadata, namespaced, lambda name, _: names.path_segment_name(name)):
+            for error in objectmeta.validate(metadata, namespaced, _validate_name):
                 yield replace(error, field=str(path.field(error.field)))
+
+
+def _validate_name(name: str, prefix: bool) -> list[str]:
+    return [] if prefix and name in (".", "..") else names.path_segment_name(name)
 
 
 def _type_meta_problem(field: str, value: str) -> str:

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
 
-_TOKEN = re.compile(r"[.\[\]]|'(?:[^'\\]|\\.)*'?|[^.\[\]']+", re.DOTALL)
-_ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "\\": "\\", "'": "'", '"': '"'}
+_TOKEN = re.compile(r"[.\[\]]|'.*?(?:(?<!\\)'|\Z)|[^.\[\]]+", re.DOTALL)
+_ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "\\": "\\", "'": "'"}
 
 
 def find_field(schema: Object, path: str, *, brackets: bool = True) -> tuple[str, Object]:
@@ -32,9 +32,9 @@ def find_field(schema: Object, path: str, *, brackets: bool = True) -> tuple[str
                 raise ValueError("does not refer to a valid field")
             resolved = resolved.field(name)
             schema = schema["properties"][name]
-        elif isinstance(schema.get("additionalProperties"), dict):
+        elif (extra := schema.get("additionalProperties")) is not None:
             resolved = resolved.key(name)
-            schema = schema["additionalProperties"]
+            schema = extra if isinstance(extra, dict) else {}
         else:
             raise ValueError("does not refer to a valid field")
         if token == "[" and (end := _next(tokens)) != "]":
@@ -59,4 +59,10 @@ def _next(tokens: Iterator[str]) -> str:
 def _unquoted(token: str) -> str:
     if len(token) < 2 or not (token.startswith("'") and token.endswith("'")):
         raise ValueError(f"expected single quoted string but got {token}")
-    return re.sub(r"\\(.)", lambda match: _ESCAPES.get(match[1], match[0]), token[1:-1])
+    return re.sub(r"\\(.)", _unescaped, token[1:-1])
+
+
+def _unescaped(match: re.Match[str]) -> str:
+    if match[1] not in _ESCAPES:
+        raise ValueError(f"invalid string literal: invalid escape char {match[0]}")
+    return _ESCAPES[match[1]]

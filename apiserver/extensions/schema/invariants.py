@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.patterns import PatternError, matcher
+from minik8s.apimachinery.patterns import PatternError, validate_pattern
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import is_plain
 from minik8s.apiserver.extensions.schema.reporting import limit_errors
@@ -44,9 +44,8 @@ _STRUCTURE_KEYWORDS: Final = {
     "x-kubernetes-map-type": "undefined",
     "x-kubernetes-validations": "empty",
 }
-_SCHEMA_KEYWORDS: Final = ("additionalProperties", "items", "not")
 #: The keywords allowed in the schema of a resource's own metadata.
-_METADATA_KEYWORDS: Final = {"type", "default", "properties", "externalDocs", "example"}
+_METADATA_KEYWORDS: Final = {"type", "default", "properties"}
 
 
 def validate_structural(schema: Object, path: str) -> list[FieldError]:
@@ -124,9 +123,7 @@ def _standard_field_errors(fields: Object, path: Path) -> Iterator[FieldError]:
 
 def _metadata_errors(schema: Object, path: Path) -> Iterator[FieldError]:
     fields = schema.get("properties") or {}
-    # An empty schema and a zero also count as specified.
-    specified = {name for name, value in schema.items() if value or name in _SCHEMA_KEYWORDS or type(value) is int}
-    if not specified <= _METADATA_KEYWORDS or not fields.keys() <= {"name", "generateName"}:
+    if not schema.keys() <= _METADATA_KEYWORDS or not fields.keys() <= {"name", "generateName"}:
         detail = "must not specify anything other than name and generateName, but metadata is implicitly specified"
         yield forbidden_field(str(path), detail)
 
@@ -156,7 +153,7 @@ def _junctor_errors(
         yield from _nested_value_validation(schema["not"], path.field("not"))
     if pattern := schema.get("pattern"):
         try:
-            matcher(pattern)
+            validate_pattern(pattern)
         except PatternError as e:
             detail = f"must be a valid regular expression, but isn't: {e}"
             yield invalid_value(str(path.field("pattern")), pattern, detail)

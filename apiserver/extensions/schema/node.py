@@ -3,7 +3,7 @@
 Pruning, defaulting and validation share the tree. All unconstrained fields of one scalar type share one node.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import cache
 from typing import Any, Final
 
@@ -11,6 +11,7 @@ import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.schema.constraints import ValueValidation
+from minik8s.util.formats import jsonvalue
 from minik8s.util.preemption import checkpoint
 
 #: The Python types of each JSON type. Integers may be written as ``3.0``.
@@ -99,6 +100,7 @@ def _default(value: Any) -> Callable[[], Any] | None:
     """Return a function that produces a fresh copy of a default value."""
     if value is None:
         return None
+    value = jsonvalue.with_integers(value)
     if isinstance(value, dict | list):
         text = orjson.dumps(value)
         return lambda: orjson.loads(text)
@@ -112,6 +114,23 @@ _SCALARS: Final = {"string", "integer", "number", "boolean"}
 def is_plain(schema: Object) -> bool:
     """Return whether a schema only declares a string, number or boolean, without constraints. Most do."""
     return schema.keys() <= _PLAIN_KEYWORDS and schema.get("type") in _SCALARS
+
+
+def subschemas(schema: Object) -> Iterator[Object]:
+    """Yield a schema and every schema nested in it, parents first, except the plain ones."""
+    pending = [schema]
+    while pending:
+        current = pending.pop()
+        if is_plain(current):
+            continue
+        checkpoint()
+        yield current
+        pending += (current.get("properties") or {}).values()
+        for junctor in ("allOf", "anyOf", "oneOf"):
+            pending += current.get(junctor) or ()
+        for keyword in ("items", "not", "additionalProperties"):
+            if isinstance(current.get(keyword), dict):
+                pending.append(current[keyword])
 
 
 def node_of(schema: Object) -> Node:

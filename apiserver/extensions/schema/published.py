@@ -31,7 +31,7 @@ def published(schema: Object, version: int) -> Object:
 
 
 def _convert(schema: Object, *, v2: bool) -> Object:
-    result = {name: value for name, value in schema.items() if name not in ("example", "externalDocs")}
+    result = dict(schema)
     if schema.get("x-kubernetes-int-or-string"):
         _unfold_int_or_string(result)
     if v2:

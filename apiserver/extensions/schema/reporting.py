@@ -33,6 +33,19 @@ def literal(value: Any) -> Any:
     return Literal(format_number(value) if isinstance(value, float) else render_value(value, sort=True))
 
 
+def format_value(value: Any) -> str:
+    """Format a JSON value like Go's ``%v``: ``<nil>``, ``[1 2]``, ``map[a:true]``."""
+    if isinstance(value, dict):
+        return "map[" + " ".join(f"{name}:{format_value(value[name])}" for name in sorted(value)) + "]"
+    if isinstance(value, list):
+        return "[" + " ".join(map(format_value, value)) + "]"
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, float):
+        return format_number(value)
+    return "<nil>" if value is None else str(value)
+
+
 def format_number(value: float) -> str:
     """Format a number like Go's ``%v``: ``3``, ``0.5``, ``1e+06``."""
     if type(value) is int or 1e-4 <= abs(value) < 1e6 or value == 0:

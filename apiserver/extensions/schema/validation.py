@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from minik8s.apimachinery.errors import FieldError, quote
 from minik8s.apimachinery.schema.path import Path
-from minik8s.apiserver.extensions.schema.constraints import Problem, mistyped, whole
+from minik8s.apiserver.extensions.schema.constraints import OUT_OF_RANGE, Problem, mistyped, out_of_range, whole
 from minik8s.apiserver.extensions.schema.node import FREE, Node
 from minik8s.apiserver.extensions.schema.ratcheting import CorrelatedObject
 from minik8s.apiserver.extensions.schema.reporting import MAX_ERRORS, limit_errors, literal
@@ -39,9 +39,9 @@ def fits(node: Node, value: Any) -> bool:
     if kind is int and not -_INT64 <= value < _INT64:
         value = float(value)
         kind = float
-    if node.takes is not None and kind not in node.takes and not _is_integral_float(node, value):
-        return False
-    if limits is not None and (any(_problems(node, value)) or not _fits_junctors(node, value)):
+    if node.takes is not None and kind not in node.takes:
+        return _is_integral_float(node, value) and _fits_limits(node, value)
+    if limits is not None and not _fits_limits(node, value):
         return False
     if kind is dict:
         return _fits_object(node, value)
@@ -67,11 +67,12 @@ def _fits_object(node: Node, value: dict[str, Any]) -> bool:
     return all(name in value for name in node.required)
 
 
-def _fits_junctors(node: Node, value: Any) -> bool:
-    """Return whether a value satisfies the schema's ``allOf``, ``anyOf``, ``oneOf`` and ``not``."""
+def _fits_limits(node: Node, value: Any) -> bool:
+    """Return whether a value satisfies its own constraints, and ``allOf``, ``anyOf``, ``oneOf`` and ``not``."""
+    if any(_problems(node, value)):
+        return False
     limits = node.limits
-    assert limits is not None
-    return (
+    return limits is None or (
         all(fits(branch, value) for branch in limits.all_of)
         and (not limits.any_of or any(fits(branch, value) for branch in limits.any_of))
         and (not limits.one_of or sum(fits(branch, value) for branch in limits.one_of) == 1)
@@ -83,6 +84,8 @@ def _problems(node: Node, value: Any) -> Iterator[Problem]:
     """Yield a value's own constraint violations, ignoring its type and its children."""
     limits = node.limits
     if limits is None:
+        if type(value) is float and node.types == ("integer",) and not (value.is_integer() and abs(value) < _INT64):
+            yield out_of_range("Checked", "integer")
         return
     if isinstance(value, str):
         yield from limits.text(value)
@@ -133,6 +136,8 @@ def _field_errors(errors: Iterable[tuple[Path, Problem]], under: str) -> Iterato
         path = str(location)
         if reason == _JUNCTOR:
             yield FieldError("FieldValueInvalid", under or "<nil>", "", quote(path) + after)
+        elif reason == OUT_OF_RANGE:
+            yield FieldError("FieldValueInvalid", under or "<nil>", "", before + path)
         else:
             field = f"{under}.{path}" if under and path else under or path or "<nil>"
             yield FieldError(reason, field, literal(value), f"{before}{path}{after}" if after else before)
@@ -170,7 +175,8 @@ def _validate(node: Node, value: Any, path: Path, old: CorrelatedObject | None) 
                 result.merge(_validate(node.items, item, path.item(i), old and old.item(i, item)))
                 if result.is_full:
                     break
-        result.add(path, _problems(node, value))
+        problems = _problems(node, value)
+        result.add(path, (p for p in problems if p.reason != OUT_OF_RANGE) if type_problems else problems)
         if isinstance(value, dict):
             _validate_fields(node, value, path, old, result)
     if result.errors and old is not None and old.same(original):

@@ -80,3 +80,22 @@ def test_crd_in_a_protected_group_gets_an_approval_condition() -> None:
         found = meta.get_condition({"status": status(crd, [], NOW)}, "KubernetesAPIApprovalPolicyConformant")
         assert found is not None
         assert (found["status"], found["reason"]) == wanted
+
+
+def test_a_crd_cannot_take_its_own_singular_as_a_short_name() -> None:
+    crd = named()
+    crd["status"] = status(crd, [], NOW)
+    crd["spec"]["names"]["shortNames"] = ["crontab"]
+    names, accepted, established = judged(crd)
+    assert ("shortNames" in names, accepted["reason"], established["status"]) == (False, "ShortNamesConflict", "True")
+
+
+def test_a_crd_is_not_established_until_its_ca_bundle_is_valid() -> None:
+    crd = named()
+    client = {"url": "https://hook.example", "caBundle": "Cg=="}
+    crd["spec"]["conversion"] = {"strategy": "Webhook", "webhook": {"clientConfig": client}}
+    _, accepted, established = judged(crd)
+    assert (accepted["status"], established["status"], established["reason"]) == ("True", "False", "InvalidCABundle")
+    crd["status"] = status(crd, [], NOW)
+    del client["caBundle"]
+    assert judged(crd)[2]["status"] == "True"

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.apimachinery.meta import Object
 from tests.apiserver.extensions.made import SCHEMA, definition, version
-from tests.apiserver.registry.made import changed, create, refusals, row, update, update_refusals
+from tests.apiserver.registry.made import changed, create, refusals, row, strategy_of, update, update_refusals
 
 LABEL = "a DNS-1035 label must consist of"
 
@@ -108,3 +108,89 @@ def test_version_listed_in_stored_versions_cannot_be_removed() -> None:
     assert refusal.startswith(
         'status.storedVersions[0]: Invalid value: "v1": missing from spec.versions; v1 was previously a'
     )
+
+
+ESTABLISHED = [{"type": "Established", "status": "True", "lastTransitionTime": "2024-01-01T00:00:00Z"}]
+ONE_OF = {**SCHEMA, "oneOf": [{"required": ["spec"]}]}
+STATUS: Object = {"status": {}}
+SELECTABLE = [{"jsonPath": ".spec.when"}]
+SHARED_FIELDS_ONLY = [
+    version("v1", selectableFields=SELECTABLE),
+    version("v2", {**SCHEMA, "description": "another"}, storage=False, selectableFields=SELECTABLE),
+]
+SHARED_SCHEMA_ONLY = [version("v1", selectableFields=SELECTABLE), version("v2", storage=False)]
+
+
+def with_field(field: Object) -> list[Object]:
+    return [version("v1", {"type": "object", "properties": {"spec": field}})]
+
+
+def webhook(bundle: str) -> Object:
+    client = {"url": "https://hook.example", "caBundle": bundle}
+    return {"strategy": "Webhook", "webhook": {"clientConfig": client, "conversionReviewVersions": ["v1"]}}
+
+
+def test_status_subresource_is_refused_for_a_root_junctor_however_they_meet() -> None:
+    crd = create(made(versions=[version("v1", ONE_OF)]))
+    added = update_refusals(crd, spec__versions=[version("v1", ONE_OF, subresources=STATUS)])
+    shared = refusals(made(versions=[version("v1", ONE_OF), version("v2", ONE_OF, storage=False, subresources=STATUS)]))
+    for (refusal,) in (added, shared):
+        assert refusal.endswith("allowed at the root of the schema if the status subresource is enabled")
+
+
+def test_versions_must_share_both_schema_and_selectable_fields_or_neither() -> None:
+    assert refusals(made(versions=SHARED_FIELDS_ONLY)) == [
+        'spec.selectableFields: Invalid value: "": may only be set when validations.schema is included'
+    ]
+    (refusal,) = refusals(made(versions=SHARED_SCHEMA_ONLY))
+    assert refusal.startswith('spec.versions[0].selectableFields: Invalid value: "": may only be set when `version.')
+    create(made(versions=[SHARED_SCHEMA_ONLY[0], {**SHARED_FIELDS_ONLY[1], "selectableFields": []}]))
+
+
+def test_ca_bundle_must_be_valid_only_once_the_crd_is_established() -> None:
+    crd = create(made(conversion=webhook("")))
+    update(crd, spec__conversion=webhook("Cg=="))
+    crd["status"]["conditions"] = ESTABLISHED
+    (refusal,) = update_refusals(crd, spec__conversion=webhook("Cg=="))
+    assert refusal.startswith('spec.conversion.webhookClientConfig.caBundle: Invalid value: "Cg==": unable to load')
+
+
+@pytest.mark.parametrize(
+    "stored",
+    [
+        {"versions": SHARED_FIELDS_ONLY},
+        {"versions": SHARED_SCHEMA_ONLY},
+        {"versions": [version("v1", ONE_OF, subresources=STATUS)]},
+        {"versions": with_field({"type": "string", "$schema": "a", "pattern": r"\C"})},
+        {"conversion": webhook("Cg==")},
+    ],
+)
+def test_stored_crd_that_is_invalid_now_can_be_changed(stored: Object) -> None:
+    crd = create(made())
+    crd["spec"].update(stored)
+    crd["status"]["conditions"] = ESTABLISHED
+    assert update(crd, spec__names__shortNames=["ct"])["metadata"]["generation"] == 2
+
+
+@pytest.mark.parametrize("url", ["https://a b/c", " https://a", "https://a/%zz", "https://user@"])
+def test_approval_must_be_a_url_that_go_parses(url: str) -> None:
+    crd = definition(group="demo.k8s.io")
+    (refusal,) = refusals(changed(crd, "metadata/annotations", {"api-approved.kubernetes.io": url}))
+    assert "with either a URL or a reason" in refusal
+
+
+def test_whole_numbers_in_a_schema_are_stored_as_integers() -> None:
+    crd = create(made(versions=with_field({"type": "integer", "default": 3.0})))
+    assert repr(crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["default"]) == "3"
+
+
+def test_ignored_formats_and_sets_of_lists_are_warned_of_when_they_are_new() -> None:
+    items = {"type": "array", "items": {"type": "integer", "format": "uint32"}}
+    crd = create(made(versions=with_field({"type": "array", "x-kubernetes-list-type": "set", "items": items})))
+    warnings = strategy_of(crd).warnings
+    assert warnings(crd) == [
+        'unrecognized format "uint32"',
+        'x-kubernetes-list-type: set for items of type "array" is not supported by server-side apply or CEL validation rules',
+    ]
+    assert warnings(crd, crd) == []
+    assert warnings(create(made(versions=with_field({"type": "integer", "format": "int32"})))) == []

@@ -190,3 +190,43 @@ def test_field_paths_resolve_against_the_schema() -> None:
             find_field(schema, wrong)
     with pytest.raises(ValueError, match="array notation is not allowed"):
         find_field(schema, ".spec['a.b']", brackets=False)
+
+
+@pytest.mark.parametrize(
+    ("field", "keyword"),
+    [
+        ({"type": "string", "$schema": "http://json-schema.org/draft-07/schema#"}, "schema"),
+        ({"type": "array", "items": True}, "items"),
+        ({"type": "object", "additionalProperties": "false"}, "additionalProperties"),
+    ],
+)
+def test_schema_that_has_no_structural_form_is_refused(field: dict[str, Any], keyword: str) -> None:
+    assert found(field) == [f"p: Invalid value: \"\": OpenAPIV3Schema '{keyword}' is not supported"]
+
+
+def test_default_at_the_root_is_a_whole_resource() -> None:
+    assert found(ITEM, default={"apiVersion": "a/v1", "kind": "A"}) == []
+    assert found(ITEM, default={}) == ["p.default.apiVersion: Required value", "p.default.kind: Required value"]
+
+
+def test_null_in_a_default_is_not_an_unknown_field() -> None:
+    assert (
+        found({"type": "object", "properties": {"a": {f"{X}preserve-unknown-fields": True}}, "default": {"a": None}})
+        == []
+    )
+
+
+@pytest.mark.parametrize(
+    ("path", "is_valid"),
+    [
+        (".a'b", True),
+        (r"['a\'b']", True),
+        ("['']", True),
+        (r"['a\x']", False),
+        ("['a\\\"']", False),
+        (r"['a\\']", False),
+    ],
+)
+def test_field_path_quotes_and_escapes_are_upstreams(path: str, is_valid: bool) -> None:
+    rules = [{"rule": "true", "fieldPath": path}]
+    assert (found({"type": "object", "additionalProperties": True, f"{X}validations": rules}) == []) is is_valid

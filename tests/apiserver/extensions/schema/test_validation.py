@@ -189,3 +189,50 @@ def test_missing_required_field_is_reported_once_its_object_changes() -> None:
     schema = {"type": "object", "required": ["b"], "properties": {"a": {"type": "integer"}, "b": {"type": "integer"}}}
     assert changed(schema, {"a": 1}, {"a": 1}) == []
     assert [str(e) for e in changed(schema, {"a": 1}, {"a": 2})] == ["x.b: Required value"]
+
+
+INT32, FLOAT = {"type": "integer", "format": "int32"}, {"type": "number", "format": "float"}
+
+
+@pytest.mark.parametrize(
+    ("schema", "right", "wrong", "wanted"),
+    [
+        (INT32, [2**31 - 1, -(2**31), 3.0], [2**31, -(2**31) - 1, 3e9], "integer with format int32"),
+        (FLOAT, [3.4028235e38, 1e-50, 2**63 - 1], [3.5e38, -1e39], "number with format float"),
+        ({"type": "integer"}, [2**63 - 1, 3.0], [3.0000000001], "integer (default format)"),
+        ({"type": "integer", "format": "uint8"}, [-1, 256], [3.0000000001], "integer (default format)"),
+    ],
+)
+def test_number_must_be_in_the_range_of_its_format(
+    schema: dict[str, Any], right: list[float], wrong: list[float], wanted: str
+) -> None:
+    for value in right:
+        assert told(schema, value) == []
+    for value in wrong:
+        assert told(schema, value) == [f'<nil>: Invalid value: "": Checked value must be of type {wanted} in spec.x']
+
+
+def test_bound_outside_the_range_of_its_format_refuses_every_number() -> None:
+    assert told({**INT32, "maximum": 2**32 - 1}, 1) == [
+        '<nil>: Invalid value: "": Maximum boundary value must be of type integer with format int32 in spec.x'
+    ]
+    assert told({"type": "integer", "minimum": 0.5}, 1) == [
+        '<nil>: Invalid value: "": Minimum boundary value must be of type integer (default format) in spec.x'
+    ]
+
+
+@pytest.mark.parametrize("maximum", [2**63 - 1, 9223372036854776000])
+def test_largest_int64_is_a_valid_bound(maximum: int) -> None:
+    assert told({"type": "integer", "format": "int64", "maximum": maximum}, 1) == []
+
+
+def test_format_of_another_type_is_ignored() -> None:
+    assert told({"type": "boolean", "format": "date"}, "2020-01-01") == [wrong_type("string", "boolean")]
+    assert told({"x-kubernetes-int-or-string": True, "format": "int32"}, 2**40) == []
+
+
+def test_stored_number_outside_its_format_does_not_block_other_changes() -> None:
+    structural = Structural({"type": "object", "properties": {"a": INT32, "b": INT32}})
+    old = {"a": 2**31, "b": 1}
+    assert structural.validate({**old, "b": 2}, old) == []
+    assert len(structural.validate({**old, "a": 2**31 + 1}, old)) == 1
