@@ -35,14 +35,21 @@ def definitions(version: int) -> dict[str, Object]:
         if isinstance(row.definition, Version):
             reversed_group = ".".join(reversed(row.group.split(".")))
             name = f"{reversed_group}.{row.version}.{row.kind}"
-            by_name[name] = row.definition.structural.openapi(version) | _gvk_extension(row, row.kind)
+            selectable = _selectable_extension(row.definition)
+            by_name[name] = row.definition.structural.openapi(version) | _gvk_extension(row, row.kind) | selectable
             list_name = f"{reversed_group}.{row.version}.{row.list_kind}"
             by_name[list_name] = _list_definition(row, name, by_name[name]) | _gvk_extension(row, row.list_kind)
+            by_name[list_name] |= selectable
     return by_name
 
 
 def _gvk_extension(row: Resource, kind: str) -> Object:
     return {"x-kubernetes-group-version-kind": [{"group": row.group, "kind": kind, "version": row.version}]}
+
+
+def _selectable_extension(version: Version) -> Object:
+    fields = [{"fieldPath": f["jsonPath"].removeprefix(".")} for f in version.facts.get("selectableFields") or ()]
+    return {"x-kubernetes-selectable-fields": fields} if fields else {}
 
 
 def _list_definition(row: Resource, name: str, item: Object) -> Object:

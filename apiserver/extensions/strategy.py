@@ -6,12 +6,12 @@ from typing import Any
 
 from minik8s.api.validation import objectmeta
 from minik8s.apimachinery import errors, names
-from minik8s.apimachinery.errors import FieldError, StatusError, go_type, invalid_value
+from minik8s.apimachinery.errors import FieldError, StatusError, invalid_value
 from minik8s.apimachinery.meta import FOREGROUND_FINALIZER, ORPHAN_FINALIZER, Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.extensions.columns import columns
-from minik8s.apiserver.extensions.scale import MAX_REPLICAS, CustomScaling, at
-from minik8s.apiserver.extensions.schema.reporting import format_number
+from minik8s.apiserver.extensions.scale import CustomScaling, at
+from minik8s.apiserver.extensions.schema.reporting import format_value
 from minik8s.apiserver.extensions.version import Version
 from minik8s.apiserver.registry.strategy import Strategy
 from minik8s.util.formats import jsonvalue
@@ -53,6 +53,15 @@ class CustomStrategy(Strategy):
         if self._terminating:
             raise errors.forbidden(self.resource, obj["metadata"].get("name") or "", TERMINATING)
         super().before_create(obj, now)
+        _canonicalize(obj)
+
+    def before_update(self, new: Object, old: Object) -> None:
+        super().before_update(new, old)
+        _canonicalize(new)
+
+    def before_status_update(self, new: Object, old: Object) -> None:
+        super().before_status_update(new, old)
+        _canonicalize(new)
 
     def prepare_for_create(self, obj: Object) -> None:
         if self.has_status:
@@ -89,7 +98,9 @@ class CustomStrategy(Strategy):
         """Validate only the status; errors elsewhere in the object do not block a status update."""
         field_errors = objectmeta.validate_update(new["metadata"], old["metadata"])
         field_errors += self._version.structural.validate_status(new, old)
-        return self._kind_errors(new) or field_errors + self._scale_rules(new)
+        if isinstance(self.scaling, CustomScaling):
+            field_errors += self.scaling.validate_status(new)
+        return self._kind_errors(new) or field_errors
 
     def _kind_errors(self, obj: Object) -> list[FieldError]:
         expected = self.resource.kind
@@ -99,26 +110,7 @@ class CustomStrategy(Strategy):
     def _scale_rules(self, obj: Object) -> list[FieldError]:
         """Validate the fields that the ``scale`` subresource reads: two replica counts and a selector."""
         scaling = self.scaling
-        field_errors = []
-        if not isinstance(scaling, CustomScaling):
-            return []
-        for path in (scaling.spec_path, scaling.status_path):
-            value = at(obj, path, 0)
-            if type(value) is not int:
-                text = format_number(value) if isinstance(value, float) else _format_value(value)
-                detail = f"{path} accessor error: {text} is of the type {go_type(value)}, expected int64"
-                field_errors.append(invalid_value(path, 0, detail))
-            elif value < 0:
-                field_errors.append(invalid_value(path, value, "should be a non-negative integer"))
-            elif value > MAX_REPLICAS:
-                field_errors.append(invalid_value(path, value, f"should be less than or equal to {MAX_REPLICAS}"))
-
-        selector = at(obj, scaling.selector_path, "") if scaling.selector_path else ""
-        if not isinstance(selector, str):
-            path = scaling.selector_path
-            detail = f"{path} accessor error: {selector} is of the type {go_type(selector)}, expected string"
-            field_errors.append(invalid_value(path, "", detail))
-        return field_errors
+        return scaling.validate_spec(obj) + scaling.validate_status(obj) if isinstance(scaling, CustomScaling) else []
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
         old_finalizers = ((old or {}).get("metadata") or {}).get("finalizers") or ()
@@ -135,17 +127,25 @@ class CustomStrategy(Strategy):
     # --- reading ---
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
-        return super().selectable_fields(obj) | {label: _format_value(at(obj, label)) for label in self.selectable}
+        return super().selectable_fields(obj) | {label: _selectable_value(at(obj, label)) for label in self.selectable}
+
+    def check_field_label(self, label: str) -> str:
+        if label == "metadata.namespace" and not self.resource.namespaced:
+            raise self.unsupported_field_label(label)
+        return super().check_field_label(label)
 
     def unsupported_field_label(self, label: str) -> StatusError:
         return errors.bad_request(f"field label not supported: {label}")
+
+
+def _canonicalize(obj: Object) -> None:
+    """Turn ``3.0`` into ``3``, as Go does when it writes an object. Validation comes first: it tells the two apart."""
+    obj.update(jsonvalue.without_whole_floats(_content(obj)))
 
 
 def _content(obj: Object) -> Object:
     return {k: v for k, v in obj.items() if k not in ("metadata", "apiVersion", "kind")}
 
 
-def _format_value(value: Any) -> str:
-    if value is None:
-        return ""
-    return str(value).lower() if isinstance(value, bool) else str(value)
+def _selectable_value(value: Any) -> str:
+    return "" if value is None else format_value(value)

@@ -78,6 +78,7 @@ async def test_every_acknowledged_write_is_read_back(api: Api, seed: int):
         after = await api.get(path)
         context = f"step {step}: {how} of {field}, from {text(before[field])}"
         assert text(after[field]) == text(as_served(values[field])), context
+        assert text(answer[field]) == text(after[field]), context
         assert after["metadata"]["resourceVersion"] == answer["metadata"]["resourceVersion"], context
         is_changed = text(after["spec"]) != text(before["spec"])
         assert after["metadata"]["generation"] == before["metadata"]["generation"] + is_changed, context
