@@ -7,5 +7,6 @@ the same handlers serve it. Read in this order:
 - ``strategy`` defaults and validates custom resources.
 - ``controller`` accepts a CRD's names, sets its conditions, and finalizes its deletion.
 - ``validation`` checks a CRD, and ``schema`` implements structural schemas.
+- ``reread`` applies a changed schema to the cached objects.
 - ``create_gate`` blocks creates while a CRD is being deleted.
 """

@@ -1,5 +1,5 @@
 """Starts, updates and stops serving custom resources as the CRDs in the watch cache change. A kind is served as soon as
-its names are accepted.
+its CRD is established.
 
 One watch delivers all changes in order. So a server knows a kind before it sees the first object of it, and a client
 that reads an established CRD from this server can use the kind here. Upstream: ``customresource_handler.go`` in
@@ -16,7 +16,7 @@ from minik8s.apimachinery import meta, resources
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.cacher import Cacher, Change, ResourceCache, additions
+from minik8s.apiserver.cacher import Change, ResourceCache, additions
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.extensions.codec import CustomCodec, ServedCodec
@@ -24,6 +24,7 @@ from minik8s.apiserver.extensions.controller import CRDController
 from minik8s.apiserver.extensions.conversion.converted import Convert, ConvertedCacher, ConvertingStore, RawCodec
 from minik8s.apiserver.extensions.conversion.webhook import WebhookConverter
 from minik8s.apiserver.extensions.create_gate import CreateGate
+from minik8s.apiserver.extensions.reread import forget_attributes, hold_reads, reread
 from minik8s.apiserver.extensions.strategy import CustomStrategy
 from minik8s.apiserver.extensions.version import Version, deprecation
 from minik8s.apiserver.storage.codec import Codec
@@ -51,12 +52,12 @@ class Kind:
         versions = spec["versions"]
         self.uid = crd["metadata"]["uid"]
         self.generation = crd["metadata"].get("generation", 1)
-        self.accepted = meta.condition_is_true(crd, "NamesAccepted") or meta.condition_is_true(crd, "Established")
+        self.accepted = meta.condition_is_true(crd, "Established")
         self.terminating = meta.is_deleting(crd)
         self.accepted_names: Object = accepted_names
         conversion = spec.get("conversion") or {}
         self.webhook: Object | None = conversion.get("webhook") if conversion.get("strategy") == "Webhook" else None
-        # Nothing is served until the names are accepted, but stored objects are still read.
+        # Nothing is served until the CRD is established, but stored objects are still read.
         self.names: Object = {**spec["names"], **{k: v for k, v in accepted_names.items() if v}}
         self.names["plural"] = spec["names"]["plural"]
         kind = self.names["kind"]
@@ -117,6 +118,8 @@ class _ServingInfo:
         self.cache = cache
         self.rows: list[Resource] = []
         self.converted: dict[str, ConvertedCacher] = {}
+        self.rereading: asyncio.Task[None] | None = None
+        """The task that last applied a changed schema to the cached objects."""
 
     def close(self) -> None:
         """End the watches of converted versions. If the CRD is terminating, they first get the pending changes."""
@@ -230,8 +233,10 @@ class CustomKinds:
             if kind.differing or served.kind.differing:
                 served.cache.close_watchers()  # they prune by the old schemas; clients resume
             if isinstance(codec, CustomCodec):
-                rereading = _reread(self._context.cacher, served.cache, codec)
+                forget_attributes(served.cache)
+                rereading = reread(self._context.cacher, served.cache, codec)
                 task = asyncio.create_task(rereading, name=f"reread {served.cache.prefix}")
+                served.rereading = task
                 self._rereading.add(task)
                 task.add_done_callback(self._rereading.discard)
         self._install(served, kind)
@@ -279,6 +284,8 @@ class CustomKinds:
             endpoint = Endpoint(row, strategy, cacher, store, _IdentityConverter() if differs else None, codec)
         read_back = partial(_round_trip, endpoint.codec) if differs else partial(_defaulted, strategy)
         endpoint.read_back = lambda obj: sliced(read_back, obj)
+        if served.rereading is not None and not served.rereading.done():
+            hold_reads(endpoint, served.rereading)
         return endpoint
 
     def _converting_endpoint(
@@ -368,25 +375,3 @@ def _field_extractor(strategies: list[CustomStrategy]) -> Callable[[Object], dic
         return values
 
     return fields
-
-
-async def _reread(cacher: Cacher, cache: ResourceCache, codec: CustomCodec) -> None:
-    """Prune and default all cached objects by a changed schema.
-
-    They are read from the store: the cache has neither their stored version nor the fields that the old schema pruned.
-    """
-    while len(cache) and cache.codec is codec and cacher.caches.get(cache.resource.storage_prefix) is cache:
-        try:
-            items, _ = await cacher.listed(cache.prefix)
-        except StatusError as error:
-            log.warning("cannot apply the new schema of %s yet: %s", cache.resource.group_resource, error.message)
-            await asyncio.sleep(_RETRY_SECONDS)
-            continue
-        for item in items:
-            body = await sliced(codec.body, item.value, item.revision)
-            if cache.codec is not codec:
-                return  # the CRD has changed again
-            entry = cache.get(item.key.removeprefix(cache.prefix))
-            if entry is not None and entry.revision == item.revision:  # any other revision passes the new codec
-                entry.reread(body)
-        return
