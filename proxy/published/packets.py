@@ -7,16 +7,13 @@ import socket
 import struct
 
 from minik8s.proxy.userspace.relay import Address
+from minik8s.proxy.userspace.wildcard import IP_PKTINFO, PKTINFO
 
 SYN = 0x02
 RST = 0x04
 ACK = 0x10
 FLAGS_OFFSET = 13
 SEQUENCE_NUMBER = slice(4, 8)
-
-IP_PKTINFO = 8
-#: ``struct in_pktinfo``: the interface, the local address, and the header's destination.
-PKTINFO = struct.Struct("=i4s4s")
 
 _TCP_CHECKSUM_OFFSET = 16
 _IP_CHECKSUM_OFFSET = 10

@@ -18,9 +18,10 @@ from dataclasses import dataclass, field
 from minik8s.net.hostaddress import ROOTLESS_HOST_ADDRESS
 from minik8s.proxy.published.destinations import OFFLINE_ADDRESS, machine_address, may_reach
 from minik8s.proxy.published.handover import Handover
-from minik8s.proxy.published.packets import IP_PKTINFO, PKTINFO, IcmpSender, sent_from
+from minik8s.proxy.published.packets import IcmpSender, sent_from
 from minik8s.proxy.published.poller import Poller
 from minik8s.proxy.userspace.relay import Address
+from minik8s.proxy.userspace.wildcard import IP_PKTINFO, PKTINFO
 from minik8s.util.linux.conntrack import Conntrack
 
 log = logging.getLogger(__name__)

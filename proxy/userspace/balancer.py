@@ -21,7 +21,7 @@ class Chooser(Protocol):
         """Return the endpoints in the order to try them. Without any, the client is refused."""
 
     def used(self, client_ip: str, endpoint: Endpoint) -> None:
-        """Record that the client connected to this endpoint."""
+        """Record that the client is sent to this endpoint."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +72,7 @@ class Balancer:
         return order
 
     def used(self, client_ip: str, endpoint: Endpoint) -> None:
-        """Record that the client connected to this endpoint, for session affinity."""
+        """Record that the client is sent to this endpoint, for session affinity."""
         if not self._affinity_seconds:
             return
         self._clients[client_ip] = (endpoint.address, self._clock() + self._affinity_seconds)

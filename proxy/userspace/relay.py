@@ -6,7 +6,9 @@ import socket
 from typing import Any
 
 from minik8s.net.relay import Connection, join, reset
+from minik8s.proxy.userspace import wildcard
 from minik8s.proxy.userspace.balancer import Chooser
+from minik8s.util.host import system
 from minik8s.util.world import World, current_world
 
 log = logging.getLogger(__name__)
@@ -67,13 +69,13 @@ class TcpRelay:
         """Connect to the first endpoint that answers, in the balancer's order. Return None if none does."""
         client_ip = client.get_extra_info("peername")[0]
         for endpoint in self._balancer.choices(client_ip):
+            self._balancer.used(client_ip, endpoint)  # at once, since the client's next connection may overlap
             try:
                 async with asyncio.timeout(_CONNECT_SECONDS):
                     connection = await self._world.open_connection(endpoint.ip, endpoint.port)
             except (OSError, TimeoutError) as error:
                 log.info("%s does not answer: %s", endpoint.address, error or "timed out")
                 continue
-            self._balancer.used(client_ip, endpoint)
             return connection
         return None
 
@@ -91,6 +93,9 @@ class UdpRelay(asyncio.DatagramProtocol):
         self._opening: set[asyncio.Task[None]] = set()
 
     async def start(self, host: str, port: int) -> None:
+        if host == wildcard.ADDRESS and system.LINUX:
+            self.connection_made(wildcard.WildcardTransport(port, self.datagram_received))
+            return
         loop = asyncio.get_running_loop()
         await loop.create_datagram_endpoint(lambda: self, local_addr=(host, port))
 
@@ -127,6 +132,7 @@ class UdpRelay(asyncio.DatagramProtocol):
             flow.close()
             return
         endpoint = choices[0]
+        self._balancer.used(client[0], endpoint)
         try:
             await self._world.connect_datagrams(lambda: flow, endpoint.ip, endpoint.port)
         except OSError as error:
@@ -134,7 +140,6 @@ class UdpRelay(asyncio.DatagramProtocol):
             flow.close()
             return
         flow.endpoint = endpoint.address
-        self._balancer.used(client[0], endpoint)
 
     def answer(self, data: bytes, client: Address) -> None:
         """Send an endpoint's reply to the client, from the address that the client sent to."""

@@ -13,7 +13,8 @@ import os
 import socket
 import struct
 import subprocess
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Mapping
+from ipaddress import ip_address
 from pathlib import Path
 
 _CLONE_NEWNET = 0x40000000
@@ -21,11 +22,18 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 NODE_IP, CLIENT_IP = "192.168.77.1", "192.168.77.2"
 POD_IPS = {"pod-a": "10.244.0.2", "pod-b": "10.244.0.6"}
+#: The addresses that :meth:`Network.add_ipv6` gives.
+NODE_IPV6, CLIENT_IPV6 = "fd00:77::1", "fd00:77::2"
+POD_IPV6S = {"pod-a": "fd00:244:1::2", "pod-b": "fd00:244:2::2"}
 TIMEOUT = 3.0
 
 
 def ip(*arguments: str) -> None:
     subprocess.run(["ip", *arguments], check=True, capture_output=True)
+
+
+def _family(address: str) -> socket.AddressFamily:
+    return socket.AF_INET6 if ":" in address else socket.AF_INET
 
 
 class Network:
@@ -69,6 +77,27 @@ class Network:
             ip("-n", namespace, "link", "set", link, "up")
         ip("-n", other, "route", "add", "default", "via", gateway)
 
+    def add_ipv6(self) -> None:
+        node = self._name("node")
+        for name, own in {"client": CLIENT_IPV6, **POD_IPV6S}.items():
+            gateway = own[:-1] + "1"
+            for place, link, address in (("node", name, gateway), (name, "eth0", own)):
+                # A link is silent during duplicate address detection.
+                ip("-n", self._name(place), "link", "set", link, "down")
+                with self.inside(place):
+                    for scope in ("all", link):
+                        Path(f"/proc/sys/net/ipv6/conf/{scope}/accept_dad").write_text("0")
+                ip("-n", self._name(place), "link", "set", link, "up")
+                ip("-n", self._name(place), "address", "add", f"{address}/64", "dev", link, "nodad")
+            ip("-n", self._name(name), "route", "add", "default", "via", gateway)
+        with self.inside("node"):
+            Path("/proc/sys/net/ipv6/conf/all/forwarding").write_text("1")
+        ip("-n", node, "route", "add", "default", "via", CLIENT_IPV6)
+        # The links lost their IPv4 routes when they went down.
+        ip("-n", node, "route", "add", "default", "via", CLIENT_IP)
+        for name, own in {"client": CLIENT_IP, **POD_IPS}.items():
+            ip("-n", self._name(name), "route", "add", "default", "via", str(ip_address(own) - 1))
+
     def __exit__(self, *exc: object) -> None:
         for name in ("node", "client", *POD_IPS):
             subprocess.run(["ip", "netns", "delete", self._name(name)], capture_output=True, check=False)
@@ -88,7 +117,7 @@ class Network:
     # --- servers and clients ------------------------------------------------------------------------------------
 
     @contextlib.asynccontextmanager
-    async def tcp_server(self, name: str, port: int) -> AsyncIterator[None]:
+    async def tcp_server(self, name: str, port: int, ips: Mapping[str, str] = POD_IPS) -> AsyncIterator[None]:
         """Run a server that replies with its own name and the client's address."""
 
         async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -96,7 +125,7 @@ class Network:
             writer.close()
 
         with self.inside(name):
-            listener = socket.create_server((POD_IPS[name], port))
+            listener = socket.create_server((ips[name], port), family=_family(ips[name]))
         server = await asyncio.start_server(answer, sock=listener)
         try:
             yield
@@ -104,10 +133,10 @@ class Network:
             server.close()
 
     @contextlib.asynccontextmanager
-    async def udp_server(self, name: str, port: int) -> AsyncIterator[None]:
+    async def udp_server(self, name: str, port: int, ips: Mapping[str, str] = POD_IPS) -> AsyncIterator[None]:
         with self.inside(name):
-            listener = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-            listener.bind((POD_IPS[name], port))
+            listener = socket.socket(_family(ips[name]), socket.SOCK_DGRAM)
+            listener.bind((ips[name], port))
         transport, _ = await asyncio.get_running_loop().create_datagram_endpoint(
             lambda: _Answering(name), sock=listener
         )
@@ -132,14 +161,18 @@ class Network:
             made.connect((address, 0))
         return made
 
-    async def ask(self, name: str, address: str, port: int, *, patience: float = TIMEOUT) -> tuple[str, str]:
+    async def ask(
+        self, name: str, address: str, port: int, *, protocol: str = "TCP", patience: float = TIMEOUT
+    ) -> tuple[str, str]:
         """Connect and return (the server's name, the source address that it saw). Raises OSError or TimeoutError."""
         with self.inside(name):
-            caller = socket.socket()
+            caller = socket.socket(_family(address), socket.SOCK_DGRAM if protocol == "UDP" else socket.SOCK_STREAM)
         caller.setblocking(False)
         try:
             async with asyncio.timeout(patience):
                 await asyncio.get_running_loop().sock_connect(caller, (address, port))
+                if protocol == "UDP":
+                    caller.send(b"who?")
                 data = await asyncio.get_running_loop().sock_recv(caller, 100)
         finally:
             caller.close()
@@ -155,14 +188,14 @@ class _Answering(asyncio.DatagramProtocol):
         self._transport = transport
 
     def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
-        self._transport.sendto(self._name.encode(), addr)  # type: ignore[attr-defined]
+        self._transport.sendto(f"{self._name} {addr[0]}".encode(), addr)  # type: ignore[attr-defined]
 
 
 async def ask_udp(flow: socket.socket) -> str:
     loop = asyncio.get_running_loop()
     async with asyncio.timeout(TIMEOUT):
         await loop.sock_sendall(flow, b"who?")
-        return (await loop.sock_recv(flow, 100)).decode()
+        return (await loop.sock_recv(flow, 100)).decode().partition(" ")[0]
 
 
 def sctp_greeting(port: int) -> bytes:

@@ -12,44 +12,28 @@ from minik8s.proxy.rules import Settings
 from minik8s.proxy.tracker import ChangeTracker
 from minik8s.util.linux.conntrack import Conntrack
 from tests.needs import IN_GUEST
-from tests.proxy.netns import POD_IPS, Network, ask_udp
+from tests.proxy.netns import NODE_IPV6, POD_IPV6S, Network, ask_udp
 from tests.proxy.node import IPTABLES, IPVS, clean_up_all_modes, ipvs_proxier
 from tests.proxy.objects import endpoint_slice, service
-from tests.security.wires import run
 from tests.waiting import stretched
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip6tables"), pytest.mark.binary("ip")]
 
-#: Each pod on a network of its own with the node, as those of IPv4.
-PODS = {name: f"fd00:244:{number}::2" for number, name in enumerate(POD_IPS, 1)}
-A, B = PODS.values()
-NODE, CLIENT, CLUSTER_IP = "fd00:77::1", "fd00:77::2", "fd00:96::a"
+A, B = POD_IPV6S.values()
+CLUSTER_IP = "fd00:96::a"
 
 
 @pytest.fixture(scope="module")
 def network() -> Iterator[Network]:
     with Network() as made:
-        ends = {"client": (NODE, CLIENT), **{name: (ip[:-1] + "1", ip) for name, ip in PODS.items()}}
-        for name, (gateway, own) in ends.items():
-            for place, link, address in (("node", name, gateway), (name, "eth0", own)):
-                with made.inside(place):
-                    # A link that asks whether somebody has its address is silent meanwhile.
-                    run("ip", "link", "set", link, "down")
-                    run("sysctl", "-qw", "net.ipv6.conf.all.accept_dad=0", f"net.ipv6.conf.{link}.accept_dad=0")
-                    run("ip", "link", "set", link, "up")
-                    run("ip", "addr", "add", f"{address}/64", "dev", link, "nodad")
-            with made.inside(name):
-                run("ip", "route", "add", "default", "via", gateway)
-        with made.inside("node"):
-            run("sysctl", "-qw", "net.ipv6.conf.all.forwarding=1")
-            run("ip", "route", "add", "default", "via", CLIENT)
+        made.add_ipv6()
         yield made
 
 
 class Node:
     def __init__(self, network: Network, mode: str) -> None:
         self.network, self.tracker, self.tables = network, ChangeTracker("node", 6), Iptables(network.command_prefix, 6)
-        settings = Settings(family=6, cluster_cidr="fd00:244::/32", node_ip=NODE)
+        settings = Settings(family=6, cluster_cidr="fd00:244::/32", node_ip=NODE_IPV6)
         self.syncer = IptablesProxier(self.tracker, settings, tables=self.tables, open_conntrack=self._conntrack)
         if mode == IPVS:
             self.syncer = ipvs_proxier(network, self.tracker, settings, self._conntrack)
@@ -86,7 +70,7 @@ async def ask(network: Network, place: str, address: str, port: int) -> str:
 def listener(network: Network, place: str, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
     with network.inside(place):
         made = socket.socket(socket.AF_INET6, kind)
-    made.bind((PODS[place], 8080))
+    made.bind((POD_IPV6S[place], 8080))
     return made
 
 
@@ -100,10 +84,14 @@ async def test_ipv6_service_is_reachable_by_cluster_ip_and_node_port(node: Node)
     async with server:
         assert await ask(node.network, "pod-b", CLUSTER_IP, 80) == B
         assert await ask(node.network, "pod-a", CLUSTER_IP, 80) == A[:-1] + "1"  # itself, by way of the node
-        for caller, address, port in (("node", CLUSTER_IP, 80), ("client", CLUSTER_IP, 80), ("client", NODE, 30080)):
+        for caller, address, port in (
+            ("node", CLUSTER_IP, 80),
+            ("client", CLUSTER_IP, 80),
+            ("client", NODE_IPV6, 30080),
+        ):
             assert await ask(node.network, caller, address, port) == A[:-1] + "1"
     await node.serve(type="NodePort")
-    for address, port in ((CLUSTER_IP, 80), (NODE, 30080)):
+    for address, port in ((CLUSTER_IP, 80), (NODE_IPV6, 30080)):
         with pytest.raises(ConnectionRefusedError):
             await ask(node.network, "client", address, port)
 
@@ -127,7 +115,7 @@ async def test_udp_flow_switches_endpoint_when_its_endpoint_is_removed(node: Nod
                 lambda p=place: Answering(p), sock=listener(node.network, place, socket.SOCK_DGRAM)
             )
         )[0]
-        for place in PODS
+        for place in POD_IPV6S
     ]
     with node.network.inside("client"):
         flow = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)

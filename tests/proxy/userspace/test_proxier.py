@@ -239,6 +239,26 @@ async def test_udp_flows_keep_their_endpoint_until_it_is_gone(forwarder: Forward
             assert await ask_udp(flow) == "bwho?"
 
 
+async def test_session_affinity_holds_for_first_connections_that_overlap(forwarder: Forwarder) -> None:
+    async with echo_server("a") as a, echo_server("b") as b:
+        await forwarder.serve(a, b, sessionAffinity="ClientIP")
+        assert set(await asyncio.gather(*(talk(forwarder.port) for _ in range(4)))) in (
+            {b"a:hello:bye"},
+            {b"b:hello:bye"},
+        )
+
+
+async def test_session_affinity_holds_for_first_udp_flows_that_overlap(forwarder: Forwarder) -> None:
+    async with udp_server("a") as a, udp_server("b") as b:
+        await forwarder.serve(a, b, protocol="UDP", sessionAffinity="ClientIP")
+        with contextlib.ExitStack() as stack:
+            flows = [stack.enter_context(socket.socket(type=socket.SOCK_DGRAM)) for _ in range(4)]
+            for flow in flows:
+                flow.setblocking(False)
+                flow.connect(("127.0.0.1", forwarder.port))
+            assert set(await asyncio.gather(*map(ask_udp, flows))) in ({"awho?"}, {"bwho?"})
+
+
 def endpoint(last: int) -> Endpoint:
     return Endpoint(f"10.0.0.{last}", 80, False, True, True, False)
 
