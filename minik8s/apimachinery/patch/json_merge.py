@@ -6,8 +6,14 @@ from minik8s.util.preemption import checkpoint
 
 
 def apply(original: Json, patch: Json) -> Json:
-    """Return the patched value. Neither argument is mutated."""
+    """Return the patched value. Neither argument is mutated.
+
+    Beyond the RFC, upstream's library also removes the null members of objects in a list, unless the list replaces an
+    object.
+    """
     checkpoint()
+    if isinstance(patch, list) and not isinstance(original, dict):
+        return [apply(None, item) for item in patch]
     if not isinstance(patch, dict):
         return patch
     merged = dict(original) if isinstance(original, dict) else {}

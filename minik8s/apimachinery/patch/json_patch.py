@@ -1,5 +1,10 @@
-"""JSON patch (RFC 6902): a list of operations, applied in order, all or nothing."""
+"""JSON patch (RFC 6902): a list of operations, applied in order, all or nothing. Upstream: ``evanphx/json-patch``.
 
+Like that library, it departs from the RFC: an index may have a sign or leading zeros, only ``replace`` and ``test``
+take the whole document, and a ``test`` tells ``1.0`` from ``1``.
+"""
+
+import re
 from typing import Any
 
 import orjson
@@ -15,14 +20,16 @@ MAX_COPIED = 3 * 1024 * 1024
 #: The limit on list elements shifted by inserts and removals, about 0.2 s of work. Thousands of operations at the head
 #: of a long list would otherwise take seconds.
 MAX_MOVED = 200_000_000
-_MAX_INDEX_LENGTH = 19
+_INDEX = re.compile(r"[+-]?[0-9]{1,19}")
 
 
 def apply(original: Json, patch: Json, *, missing_is_null: bool = False) -> Json:
     """Return a patched copy of the document. A missing path or a failed ``test`` raises PatchError with code 422.
 
-    With ``missing_is_null``, as in upstream's library, ``replace`` and ``copy`` treat a missing object member as null.
+    With ``missing_is_null``, as in upstream's library, a missing object member can be replaced, copied and tested.
     """
+    if patch is None:  # how Go encodes a list without operations
+        patch = []
     if not isinstance(patch, list):
         raise PatchError("json: cannot unmarshal object into Go value of type jsonpatch.Patch")
     if len(patch) > MAX_OPERATIONS:
@@ -81,18 +88,20 @@ def _apply_operation(document: Json, operation: Any, limits: _Limits, missing_is
         raise PatchError("json: cannot unmarshal value into Go value of type jsonpatch.Operation")
     kind = operation.get("op")
     path = _pointer(operation, "path")
+    if not path and kind not in ("replace", "test"):
+        raise _missing(path)
     if kind in ("add", "replace", "test"):
         value = _copy(operation.get("value"))  # a missing value is null, as in upstream's library
         if kind == "test":
-            if missing_is_null:
-                _get(document, path[:-1])  # only the last step may be missing
-            return _test(document, path, value)
+            return _test(document, path, value, missing_is_null)
         insert = kind == "add" or (missing_is_null and _lacks_member(document, path))
         return _set(document, path, value, limits, insert=insert)
     if kind == "remove":
         return _remove(document, path, limits)[0]
     if kind in ("move", "copy"):
         source = _pointer(operation, "from")
+        if not source:
+            raise _missing(source)
         if kind == "copy":
             value = None if missing_is_null and _lacks_member(document, source) else _get(document, source)
             return _set(document, path, limits.copy(value), limits, insert=True)
@@ -121,11 +130,9 @@ def _missing(path: list[str]) -> PatchError:
 
 def _index(container: list[Json], token: str, limit: int) -> int:
     """Parse an array index. Negative indexes count from the end, as in upstream's library."""
-    digits = token.removeprefix("-")
-    if not digits.isascii() or not digits.isdigit() or (len(digits) > 1 and digits.startswith("0")):
-        raise PatchError(f"invalid array index {token!r}", code=422)
-    # A very long index is out of range anyway, and int() may refuse to parse it.
-    index = int(token) if len(token) <= _MAX_INDEX_LENGTH else -1 - limit
+    if not _INDEX.fullmatch(token):
+        raise PatchError(f"invalid index {token!r}", code=422)
+    index = int(token)
     if index < 0:
         index += limit
     if not 0 <= index < limit:
@@ -174,8 +181,6 @@ def _set(document: Json, path: list[str], value: Json, limits: _Limits, *, inser
 
 def _remove(document: Json, path: list[str], limits: _Limits) -> tuple[Json, Json]:
     """Remove the value at ``path``, in place. Return the document and the removed value."""
-    if not path:
-        raise PatchError("remove operation: the whole document cannot be removed", code=422)
     container = _get(document, path[:-1])
     token = path[-1]
     if isinstance(container, dict) and token in container:
@@ -186,14 +191,18 @@ def _remove(document: Json, path: list[str], limits: _Limits) -> tuple[Json, Jso
     raise _missing(path)
 
 
-def _test(document: Json, path: list[str], expected: Json) -> Json:
+def _test(document: Json, path: list[str], expected: Json, missing_is_null: bool) -> Json:
     try:
         actual = _get(document, path)
     except PatchError:
-        # Upstream's library treats a missing value as null.
-        if expected is not None:
+        is_null = _lacks_member(document, path) if missing_is_null else expected is None
+        if not is_null:
             raise
         actual = None
-    if not jsonvalue.equal(actual, expected):
+    if _text(jsonvalue.with_integers(actual)) != _text(expected):
         raise TestFailed(f"testing value /{'/'.join(path)} failed", code=422)
     return document
+
+
+def _text(value: Json) -> bytes:
+    return orjson.dumps(value, option=orjson.OPT_SORT_KEYS)

@@ -22,7 +22,6 @@ _DIRECTIVE = "$patch"
 _RETAIN = "$retainKeys"
 _ORDER = "$setElementOrder"
 _DELETE = "$deleteFromPrimitiveList"
-_DIRECTIVES = (_RETAIN, _ORDER, _DELETE)
 
 _BAD_PRIMITIVE_LIST = "invalid patch format of primitive list"
 _BAD_RETAIN_KEYS = "invalid patch format of retainKeys"
@@ -39,7 +38,7 @@ def apply(original: dict[str, Json], patch: Json, schema: Schema) -> dict[str, J
     """Apply a strategic merge patch and return the new object. Neither argument is mutated."""
     if not isinstance(patch, dict):
         raise PatchError("json: cannot unmarshal value into Go value of type map[string]interface {}")
-    return _merge_map(_copy(original), _copy(patch), schema)
+    return _merge_map(_copy(original), jsonvalue.with_integers(patch), schema)  # upstream takes 2.0 for an integer
 
 
 def patch_remainder(original: dict[str, Json], patch: dict[str, Json], schema: Schema) -> dict[str, Json]:
@@ -121,7 +120,8 @@ def _bad_directive(directive: Json, patch: dict[str, Json]) -> PatchError:
 
 
 def _set_clean(original: dict[str, Json], name: str, value: Json) -> None:
-    """Set a field that has no live value to merge with, stripping nulls and directives from the new value."""
+    """Set a field that has no live value to merge with, without the new value's nulls and ``$patch`` maps."""
+    _discard_nulls(value)
     cleaned, keep = _without_directives(value)
     if keep:
         original[name] = cleaned
@@ -129,14 +129,24 @@ def _set_clean(original: dict[str, Json], name: str, value: Json) -> None:
         original.pop(name, None)
 
 
+def _discard_nulls(value: Json) -> None:
+    """Remove the null members of all maps in a value, in place."""
+    if isinstance(value, dict):
+        for key in [key for key, inner in value.items() if inner is None]:
+            del value[key]
+    if isinstance(value, dict | list):
+        for inner in value.values() if isinstance(value, dict) else value:
+            _discard_nulls(inner)
+
+
 def _without_directives(value: Json) -> tuple[Json, bool]:
-    """Strip nulls and directives from a patch's value, in place for maps. Return it, and whether to keep it."""
+    """Strip the maps with a ``$patch`` from a value, in place for maps. Return it, and whether to keep it."""
     if isinstance(value, dict):
         if _DIRECTIVE in value:
             return None, False
         for key, inner in list(value.items()):
             value[key], keep = _without_directives(inner)
-            if not keep or inner is None or key.startswith(_DIRECTIVES):
+            if not keep:
                 del value[key]
         return value, True
     if isinstance(value, list):
@@ -242,7 +252,7 @@ def _merge_elements(
         index = indexes.setdefault(jsonvalue.key(_key_of(element, key)), len(merged))
         patch_counts[index] += 1
         if index == len(merged):
-            merged.append(_without_directives(element)[0])
+            merged.append(element)  # as it is: upstream leaves its nulls and directives to the decoder
         elif patch_counts[index] > _MAX_PATCHES_PER_ELEMENT:
             raise PatchError(f"the patch changes one element of a list more than {_MAX_PATCHES_PER_ELEMENT} times")
         else:
@@ -272,24 +282,40 @@ def _merge_ordered_lists(original: dict[str, Json], patch: dict[str, Json], sche
         order = patch.pop(key)
         name = _directive_field(key, _ORDER, _BAD_ORDER)
         live = original.get(name)
-        change = patch.pop(name, None)
-        for value in (order, live, change):
-            if value is not None and not isinstance(value, list):
+        for value in (order, [] if live is None else live, patch.get(name, [])):
+            if not isinstance(value, list):
                 raise PatchError(f"expected a []interface {{}}, but received a {go_type(value)}")
-        if order is None:
-            raise PatchError(_BAD_ORDER)
+        change = patch.pop(name, None)
         field = field_of(schema, name)
         merge_key = field.merge_key if field else ""
         _check_order(change or [], order, merge_key)
+        live_order = live or []
         if live is not None and change is not None:
             merged = _merge_list(live, change, schema, name, deleting=False)
+            if merge_key and strategy_of(field) == "merge":
+                live_order = _with_freed_places_taken(live, change, merge_key)
         elif change is not None:
             merged = _without_directives(change)[0]
         elif live is not None:
             merged = live
         else:
             continue
-        original[name] = _ordered(merged, order, live or [], merge_key)
+        if not live and not change:
+            raise PatchError("no elements in any of the given slices")
+        original[name] = _ordered(merged, order, live_order, merge_key)
+
+
+def _with_freed_places_taken(live: list[Json], patch: list[Json], key: str) -> list[Json]:
+    """Return the live order as upstream sees it after merging in place: for each deleted element, an added one follows
+    the remaining ones. So a renamed container goes behind an injected sidecar, whereas a new one goes before it.
+    """
+    deleted = _positions([v for v in patch if v.get(_DIRECTIVE) == "delete"], key)
+    if not deleted or any(v.get(_DIRECTIVE) == "replace" for v in patch):
+        return live
+    remaining = [v for v in live if jsonvalue.key(v[key]) not in deleted]
+    known = _positions(remaining, key)
+    added = {jsonvalue.key(v[key]): v for v in patch if _DIRECTIVE not in v}
+    return [*remaining, *(v for identity, v in added.items() if identity not in known)][: len(live)]
 
 
 def _check_order(patch: list[Json], order: list[Json], key: str) -> None:
@@ -300,13 +326,19 @@ def _check_order(patch: list[Json], order: list[Json], key: str) -> None:
     position = 0
     for element in patch:
         if isinstance(element, dict) and _DIRECTIVE in element:
+            if element[_DIRECTIVE] != "delete" and position == len(order):
+                raise _order_mismatch(patch, order)
             continue
         try:
             position = ordered_keys.index(_identity(element, key), position) + 1
         except ValueError:
-            raise PatchError(
-                f"The order in patch list:\n{_go_list(patch)}\n doesn't match {_ORDER} list:\n{_go_list(order)}\n"
-            ) from None
+            raise _order_mismatch(patch, order) from None
+
+
+def _order_mismatch(patch: list[Json], order: list[Json]) -> PatchError:
+    return PatchError(
+        f"The order in patch list:\n{_go_list(patch)}\n doesn't match {_ORDER} list:\n{_go_list(order)}\n"
+    )
 
 
 def _ordered(merged: list[Json], patch_order: list[Json], live_order: list[Json], key: str) -> list[Json]:

@@ -43,3 +43,9 @@ def test_applying_a_computed_patch_yields_the_new_document(original: Any, modifi
     patch = diff(original, modified)
     assert apply(original, patch) == modified
     assert diff(modified, modified) == {}
+
+
+def test_objects_in_a_list_lose_their_nulls_unless_it_replaces_an_object() -> None:
+    items = [{"a": None, "b": {"c": None}}, None]
+    patched = apply({"list": [1], "map": {"a": 1}}, {"list": items, "map": items, "new": items})
+    assert patched == {"list": [{"b": {}}, None], "map": items, "new": [{"b": {}}, None]}

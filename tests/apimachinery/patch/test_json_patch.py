@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.apimachinery.patch import PatchError
+from minik8s.apimachinery.patch import PatchError, json_patch
 from minik8s.apimachinery.patch.json_patch import apply
 
 DOC = {"a": 1, "list": ["x", "y"], "map": {"k/1": {"~": 2}}, "none": None}
@@ -18,6 +18,9 @@ DOC = {"a": 1, "list": ["x", "y"], "map": {"k/1": {"~": 2}}, "none": None}
         ([{"op": "add", "path": "/list/1", "value": "z"}], {**DOC, "list": ["x", "z", "y"]}),
         ([{"op": "add", "path": "/list/-", "value": "z"}], {**DOC, "list": ["x", "y", "z"]}),
         ([{"op": "remove", "path": "/list/0"}], {**DOC, "list": ["y"]}),
+        ([{"op": "remove", "path": "/list/01"}], {**DOC, "list": ["x"]}),
+        ([{"op": "remove", "path": "/list/+1"}], {**DOC, "list": ["x"]}),
+        (None, DOC),
         ([{"op": "remove", "path": "/map/k~11/~0"}], {**DOC, "map": {"k/1": {}}}),
         ([{"op": "replace", "path": "/a", "value": None}], {**DOC, "a": None}),
         ([{"op": "add", "path": "/b"}], {**DOC, "b": None}),
@@ -39,7 +42,10 @@ def test_each_operation_changes_the_document_as_specified(operations: Any, chang
         {"op": "replace", "path": "/missing", "value": 1},
         {"op": "add", "path": "/missing/b", "value": 1},
         {"op": "add", "path": "/list/9", "value": 1},
-        {"op": "add", "path": "/list/01", "value": 1},
+        {"op": "add", "path": "/list/1_0", "value": 1},
+        {"op": "add", "path": "", "value": {}},
+        {"op": "copy", "from": "", "path": "/b"},
+        {"op": "test", "path": "/a", "value": 1.0},
         {"op": "add", "path": "/a/b", "value": 1},
         {"op": "add", "path": "nonsense", "value": 1},
         {"op": "test", "path": "/a", "value": True},
@@ -108,3 +114,11 @@ def test_a_patch_that_shifts_too_many_list_elements_is_rejected() -> None:
     with pytest.raises(PatchError, match="moves too many elements of lists") as refused:
         apply([0] * 500_000, [push] * 1000)
     assert refused.value.code == 413
+
+
+@pytest.mark.parametrize(("path", "is_null"), [("/b", True), ("/list/5", False), ("/a/b", False), ("/none/b", False)])
+def test_only_a_missing_member_of_an_object_tests_as_null(path: str, is_null: bool) -> None:
+    """A mutating policy skips its patch if a test fails, but fails itself if the path is wrong."""
+    with pytest.raises(PatchError) as error:
+        apply(DOC, [{"op": "test", "path": path, "value": 2}], missing_is_null=True)
+    assert isinstance(error.value, json_patch.TestFailed) is is_null

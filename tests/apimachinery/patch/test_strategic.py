@@ -55,6 +55,24 @@ def test_list_elements_absent_from_the_patch_keep_their_position() -> None:
     assert names(apply(pod(A, B, SIDECAR), patch, POD)) == ["b", "a", "sidecar"]
 
 
+def test_an_element_that_replaces_a_deleted_one_follows_those_absent_from_the_patch() -> None:
+    def patched(*containers: dict[str, Any]) -> list[str]:
+        patch = {"spec": {"$setElementOrder/containers": [{"name": "b"}], "containers": list(containers)}}
+        return names(apply(pod(A, SIDECAR), patch, POD))
+
+    assert patched(B) == ["b", "a", "sidecar"]
+    assert patched(B, {"$patch": "delete", "name": "a"}) == ["sidecar", "b"]
+
+
+def test_an_added_list_element_keeps_its_nulls_and_directives() -> None:
+    added = {"name": "b", "env": [{"name": "X", "$patch": "delete"}], "resources": {"limits": {"cpu": None}}}
+    assert apply(pod(A), pod(added), POD) == pod(added, A)
+
+
+def test_a_whole_number_with_a_fraction_becomes_an_integer() -> None:
+    assert type(apply({}, {"spec": {"replicas": 2.0}}, DEPLOYMENT)["spec"]["replicas"]) is int
+
+
 def test_a_patch_can_delete_a_list_element() -> None:
     assert apply(pod(A, B), pod({"$patch": "delete", "name": "a"}), POD) == pod(B)
 
@@ -118,6 +136,9 @@ def test_patching_does_not_mutate_its_arguments() -> None:
         ({"spec": {"$retainKeys": "x"}}, "invalid patch format of retainKeys"),
         ({"spec": {"$retainKeys": ["a"], "nodeName": "x"}}, "invalid patch format of retainKeys"),
         ({"spec": {"$setElementOrder/containers": [{"name": "a"}], "containers": [{"name": "b"}]}}, "The order in patch list:"),
+        ({"spec": {"$setElementOrder/containers": [{"name": "a"}], "containers": [A, {"$patch": "replace"}]}}, "The order in patch list:"),
+        ({"spec": {"$setElementOrder/containers": [], "containers": None}}, "expected a []interface {}"),
+        ({"spec": {"$setElementOrder/volumes": [], "volumes": []}}, "no elements in any of the given slices"),
         (pod("x"), "list element types are not identical"),  # type: ignore[arg-type]
         ([], "cannot unmarshal"),
     ],
