@@ -1,11 +1,13 @@
 """Compare two objects, giving two field sets: added or modified fields, and removed fields.
 
 This runs on every write, so it skips equal subtrees early and builds the sets bottom-up. ``MISSING`` is an absent
-value; ``None`` is an explicit null.
+value; ``None`` is an explicit null. A custom resource is compared before it is validated, so its values may have any
+type.
 """
 
 from typing import Any, Final
 
+from minik8s.apimachinery.apply.element import ElementError
 from minik8s.apimachinery.apply.fieldset import SELF, FieldSet, in_order
 from minik8s.apimachinery.apply.shape import DEDUCE, LEAF, MAP, STRUCT, Shape
 from minik8s.util.formats import jsonvalue
@@ -25,6 +27,8 @@ def compare(old: dict[str, Any], new: dict[str, Any], shape: Shape) -> tuple[Fie
 def _compare_maps(old: dict[str, Any], new: dict[str, Any], shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
     """Record in ``changed`` and ``removed`` how two maps or structs differ."""
     checkpoint()
+    if type(old) is not dict or type(new) is not dict:
+        raise ElementError("expected map")
     shared_count = 0
     for name, after in new.items():
         before = old.get(name, MISSING)
@@ -66,6 +70,8 @@ def _all_fields(value: Any, shape: Shape) -> FieldSet:
         return {}
     field_set: FieldSet = {SELF: {}}
     if kind in (STRUCT, MAP, DEDUCE):
+        if type(value) is not dict:
+            raise ElementError("expected map")
         declared = shape.fields
         for name in sorted(value):
             step, child = declared.get(name) or shape.child(name)
@@ -192,6 +198,8 @@ def _compare_element(step: str, old_item: Any, item: Any, shape: Shape, changed:
 
 def _by_identity(items: list[Any], shape: Shape) -> dict[str, list[Any]]:
     """Group a list's items by their path element."""
+    if type(items) is not list:
+        raise ElementError("expected list")
     groups: dict[str, list[Any]] = {}
     identify = shape.identify
     for item in items:

@@ -21,7 +21,7 @@ _GO_ESCAPES = (("<", "\\u003c"), (">", "\\u003e"), ("&", "\\u0026"), ("\u2028", 
 
 
 class ElementError(ValueError):
-    """A path element is malformed, or a list element has no key."""
+    """A path element is malformed, a list element has no key, or a value is not the map or list that it should be."""
 
 
 def json_text(value: Any) -> str:

@@ -7,6 +7,7 @@ them.
 """
 
 import contextlib
+import copy
 from collections.abc import Callable
 
 from minik8s.apimachinery import errors
@@ -24,7 +25,7 @@ from minik8s.apimachinery.schema.definitions import Schema
 from minik8s.util.formats import jsonvalue
 
 #: Converts an object to another API version and returns it with that version's schema; None if the version is not
-#: served.
+#: served, so that its managers are dropped. May raise ``ConversionError``.
 Converter = Callable[[Object, str], tuple[Object, Schema | None] | None]
 
 _NEVER_OWNED_METADATA = frozenset(
@@ -32,6 +33,12 @@ _NEVER_OWNED_METADATA = frozenset(
     | {"resourceVersion"}
 )
 _METADATA = "f:metadata"
+#: Never pruned, because of the name, which an applier sets but does not own.
+_METADATA_ITSELF: FieldSet = {_METADATA: {}}
+
+
+class ConversionError(Exception):
+    """An object cannot be converted to a manager's API version. An apply then fails, and an update clears all owners."""
 
 
 class FieldManager:
@@ -42,7 +49,7 @@ class FieldManager:
       everything else. It may also be a dict of such sets by API version.
     - ``only``, if given, restricts a narrow subresource to the fields that match this pattern.
     - ``convert`` converts objects to the API versions that other managers used.
-    - ``is_redefined`` says that stored managedFields may follow an earlier schema, so updates must adapt them too.
+    - ``is_redefined`` says that stored objects and their managedFields may follow an earlier schema.
 
     The attribute ``zero`` is the kind's empty object, against which a create is compared. Arguments are never
     mutated, and results share structure with them.
@@ -73,6 +80,13 @@ class FieldManager:
         self.convert = convert
         self._is_redefined = is_redefined
         self.zero: Object = decode(schema, {})[0] if schema is not None else {}
+        self._shapes = {self.api_version: self.shape}
+
+    def with_converter(self, convert: Converter) -> "FieldManager":
+        """Return a field manager that differs only in its converter."""
+        other = copy.copy(self)
+        other.convert = convert
+        return other
 
     def written(self, fields: FieldSet, version: str) -> FieldSet:
         """Filter a field set down to the fields that this endpoint may write."""
@@ -87,7 +101,8 @@ class FieldManager:
         """Return ``new`` with managedFields updated for its changes against ``live`` (None on create).
 
         Valid managedFields sent by the client are accepted, and an empty list clears all owners. If they are absent
-        or invalid, the live object's are used.
+        or invalid, the live object's are used. As upstream, an update never fails here: if its changes cannot be
+        determined, it clears all owners.
         """
         try:
             owners = self._owners_before(live, new)
@@ -96,9 +111,8 @@ class FieldManager:
             if self._is_redefined and live is not None:
                 owners = self._reconciled(owners, live)
             owners = self._updated(live or self.zero, new, owners, manager, now)
-        except (ElementError, ManagedFieldsError):
-            # An object with malformed lists is still written, with its owners unchanged.
-            return _with_entries(new, (live or {}).get("metadata", {}).get("managedFields") or [])
+        except (ElementError, ManagedFieldsError, ConversionError):
+            return _with_entries(new, [])
         return _with_entries(new, managed.encode(owners))
 
     def _owners_before(self, live: Object | None, new: Object) -> Managed:
@@ -119,7 +133,7 @@ class FieldManager:
         changes = _Changes(self, live, new)
         changed, removed = changes.at(self.api_version)
         if not changed and not removed:
-            return {identity: owned for identity, owned in owners.items() if changes.is_served(owned.api_version)}
+            return managed.capped(self._take_ownership(owners, changes, {}, None))
         identity = managed.manager_of(manager, UPDATE, self.api_version, self.subresource)
         owners = self._take_ownership(
             owners, changes, fieldset.union(changed, removed) if removed else changed, identity
@@ -131,8 +145,9 @@ class FieldManager:
         elif not fieldset.covers(fields, claimed):
             fields = fieldset.union(fields, claimed)
         if fields:
-            # Repeated writes to the same fields reuse the existing set.
-            owners[identity] = Owned(fields, self.api_version, now or now_rfc3339())
+            # Repeated writes to the same fields reuse the existing set. A write that only removes fields keeps the time.
+            time = (now or now_rfc3339()) if claimed else owners[identity].time
+            owners[identity] = Owned(fields, self.api_version, time)
         else:
             owners.pop(identity, None)
         return managed.capped(owners)
@@ -169,9 +184,11 @@ class FieldManager:
 
         The result is not yet decoded, defaulted or validated, and has nulls for emptied fields. Raises
         ``StatusError``: 409 for conflicts, 400 for the wrong kind or a configuration with managedFields, 500 (like
-        upstream) for a schema mismatch.
+        upstream) for a schema mismatch or a failed conversion.
         """
         self._validate_config(config)
+        if self._is_redefined and live is not None:
+            self._validate(_without_owners(live), "live", duplicates=True)
         start = live or self.zero
         try:
             owners = managed.decode(start.get("metadata", {}).get("managedFields") or [], trusted=True)
@@ -183,6 +200,8 @@ class FieldManager:
             merged, owners = self._apply_with_migration(start, config, owners, manager, force, now)
         except Conflicts as conflicts:
             raise conflicts.status() from None
+        except ConversionError as error:
+            raise errors.StatusError(500, "", str(error)) from None
         except ElementError as error:
             self._validate(start, "live", duplicates=True)
             raise errors.StatusError(500, "", f"failed to merge config: {error}") from None
@@ -243,7 +262,10 @@ class FieldManager:
 
         merged = merge(live, config, self.shape)
         if previous is not None and not self._retains_all_fields(previous, claimed):
-            merged = self._pruned(merged, owners, identity, previous)
+            try:
+                merged = self._pruned(merged, owners, identity, previous)
+            except ConversionError as error:
+                raise ConversionError(f"failed to prune fields: {error}") from None
 
         changes = _Changes(self, live, merged)
         changed, removed = changes.at(self.api_version)
@@ -275,12 +297,11 @@ class FieldManager:
         )
 
     def _reconciled(self, owners: Managed, live: Object) -> Managed:
-        """Adapt each manager's fields to the current schema of its API version."""
+        """Adapt each manager's fields to the current schema of its API version, to which ``live`` must convert."""
         adapted = dict(owners)
+        by_version = {version: self._at(live, version) for version in _api_versions(owners)}
         for manager, owned in owners.items():
-            if owned.api_version != self.api_version and not self._is_redefined:
-                continue
-            if converted := self._at(live, owned.api_version):
+            if converted := by_version[owned.api_version]:
                 _, shape = converted
                 adapted[manager] = managed.with_fields(owned, reconciled(owned.fields, shape))
         return adapted
@@ -310,11 +331,9 @@ class FieldManager:
         applied_before = with_ancestors(previous.fields, shape)
         pruned = self._add_back_owned(obj, remove(obj, applied_before, shape) or {}, version, owners)
         unowned = fieldset.difference(_named_fields(obj, shape), _named_fields(pruned, shape))
-        dropped = fieldset.intersection(unowned, applied_before)
-        if not dropped:
-            return merged
-
-        converted = self._convert_between(remove(obj, dropped, shape) or {}, version, self.api_version)
+        dropped = fieldset.difference(fieldset.intersection(unowned, applied_before), _METADATA_ITSELF)
+        remainder = (remove(obj, dropped, shape) or {}) if dropped else obj
+        converted = self._convert_between(remainder, version, self.api_version)
         return converted[0] if converted is not None else merged
 
     def _add_back_owned(self, merged: Object, pruned: Object, version: str, owners: Managed) -> Object:
@@ -332,8 +351,7 @@ class FieldManager:
             remainder, _ = converted_pruned
 
             keep = fieldset.union(_named_fields(remainder, shape), with_ancestors(fieldset.union_of(owned_sets), shape))
-            # Keep metadata for the name, which the applier sets but does not own.
-            keep = fieldset.union(keep, {_METADATA: {}})
+            keep = fieldset.union(keep, _METADATA_ITSELF)
             surplus = fieldset.difference(_named_fields(whole, shape), keep)
             restored = self._convert_between(remove(whole, surplus, shape) or {}, owner_version, version)
             if restored is not None:
@@ -352,7 +370,12 @@ class FieldManager:
         if self.convert is None:
             return None
         converted = self.convert({**obj, "apiVersion": source}, target)
-        return None if converted is None else (converted[0], shape_of(converted[1]))
+        if converted is None:
+            return None
+        obj, schema = converted
+        if target not in self._shapes:
+            self._shapes[target] = shape_of(schema)
+        return obj, self._shapes[target]
 
 
 class _Changes:
@@ -379,7 +402,10 @@ class _Changes:
     def _compare(self, version: str) -> tuple[FieldSet, FieldSet] | None:
         manager = self._manager
         old = manager._convert_between(self._old, manager.api_version, version)  # noqa: SLF001
-        new = manager._convert_between(self._new, manager.api_version, version)  # noqa: SLF001
+        try:
+            new = manager._convert_between(self._new, manager.api_version, version)  # noqa: SLF001
+        except ConversionError as error:
+            raise ConversionError(f"failed to convert new object: {error}") from None
         if old is None or new is None:
             return None
         old_object, shape = old
@@ -401,6 +427,10 @@ def _ownable(obj: Object) -> Object:
     if metadata:
         ownable["metadata"] = {k: v for k, v in metadata.items() if k not in _NEVER_OWNED_METADATA}
     return ownable
+
+
+def _api_versions(owners: Managed) -> list[str]:
+    return list(dict.fromkeys(owned.api_version for owned in owners.values()))
 
 
 def _named_fields(obj: Object, shape: Shape) -> FieldSet:

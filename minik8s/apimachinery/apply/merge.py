@@ -122,7 +122,8 @@ def _map_fields(value: dict[str, Any], shape: Shape) -> FieldSet:
 
 def _node(value: Any, shape: Shape) -> FieldSet | None:
     """Return the part of a field set that describes ``value``: ``{}`` for a scalar, atomic or null value, the set of
-    its children for a map or a merged list, or None for an empty merged list, which adds nothing to the set.
+    its children for a map or a merged list, or None if it adds nothing to the set: an empty merged list, or a struct
+    that has only such lists.
     """
     kind = shape.kind
     if kind == LEAF or value is None:
@@ -130,7 +131,7 @@ def _node(value: Any, shape: Shape) -> FieldSet | None:
     if kind == DEDUCE:
         kind = MAP if isinstance(value, dict) else LEAF
     if kind in (STRUCT, MAP):
-        return _map_fields(value, shape)
+        return (_map_fields(value, shape) or None) if value else {}
     if kind in (KEYED, SET):
         return _list_fields(value, shape) or None
     return {}

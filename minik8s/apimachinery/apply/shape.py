@@ -136,6 +136,17 @@ def _fill(shape: Shape, schema: Schema) -> None:
         shape.element = shape_of(schema.element)
     elif shape.kind == DEDUCE:
         shape.element = DEDUCED
+    _fill_keys(shape, schema)
+
+
+def list_shape(schema: Schema) -> Shape:
+    """Return a list's shape without that of its items, which is enough to ``identify`` them."""
+    shape = Shape(_kind(schema), schema)
+    _fill_keys(shape, schema)
+    return shape
+
+
+def _fill_keys(shape: Shape, schema: Schema) -> None:
     if shape.kind == KEYED:
         shape.keys = tuple((key, _key_default(schema.element, key)) for key in sorted(schema.list_keys))
         if len(shape.keys) == 1:
@@ -158,8 +169,8 @@ def _key_default(schema: Schema | None, key: str) -> Any:
     if schema is None or key not in schema.fields:
         return None
     field = schema.fields[key]
-    # Fields of custom resources carry their own defaults.
+    # Fields of custom resources carry their own defaults. Only built-in types have names, and Go's zero values.
     default: Any = _KEY_DEFAULTS.get((schema.name, key), getattr(field, "default", None))
-    if default is None and field.keep and not field.pointer:
+    if default is None and schema.name and field.keep and not field.pointer:
         default = {"string": "", "integer": 0}.get(field.schema.kind)
     return default

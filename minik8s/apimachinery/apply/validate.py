@@ -8,7 +8,7 @@ from typing import Any
 
 from minik8s.apimachinery.apply import element
 from minik8s.apimachinery.apply.element import ElementError, json_text
-from minik8s.apimachinery.apply.shape import DEDUCED, KEYED, SET, shape_of
+from minik8s.apimachinery.apply.shape import DEDUCED, KEYED, SET, list_shape
 from minik8s.apimachinery.errors import go_type, quote
 from minik8s.apimachinery.schema.definitions import Schema
 from minik8s.util.preemption import checkpoint
@@ -100,7 +100,7 @@ def _map_errors(value: dict[str, Any], schema: Schema, path: _Path, duplicates: 
 
 
 def _list_errors(value: list[Any], schema: Schema, path: _Path, duplicates: bool) -> Iterator[tuple[_Path, str]]:
-    shape = shape_of(schema) if schema.list_type in ("map", "set") else DEDUCED
+    shape = list_shape(schema) if schema.list_type in ("map", "set") else DEDUCED
     seen: set[str] = set()
     for index, item in enumerate(value):
         location = f"[{index}]"

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.apply import FieldManager, equal_ignoring_timestamps, fields
+from minik8s.apimachinery.apply.fieldmanager import ConversionError
 from minik8s.apimachinery.apply.managed import ManagedFieldsError, decode
 from minik8s.apimachinery.errors import StatusError
 from tests.apimachinery.apply.deployments import (
@@ -207,10 +208,22 @@ def test_subresource_ignores_managed_fields_from_the_client() -> None:
     assert len(owners(STATUS.update(live, new, "controller"))) == 2
 
 
-def test_update_with_malformed_lists_keeps_the_owners() -> None:
+def test_update_with_malformed_lists_clears_the_owners() -> None:
     live = stored(_updated(None, stored(deployment(replicas=1), uid=""), "a", 1))
     broken = _spec(live, template={"spec": {"containers": [{"image": "x"}, None]}})
-    assert owners(_updated(live, broken, "b")) == {("a", "Update"): _REPLICAS}
+    assert owners(_updated(live, broken, "b")) == {}
+
+
+@pytest.mark.parametrize("spec", ["text", 3, [1], {"template": True}, {"template": {"spec": {"containers": 3}}}])
+def test_update_leaves_values_of_the_wrong_type_to_validation(spec: Any) -> None:
+    live = _applied(None, with_containers({"name": "c"}), "a")
+    for before in (None, live):
+        assert _updated(before, {**_SILENT, "spec": spec}, "b") == {**_SILENT, "spec": spec}
+
+
+def test_update_that_only_removes_fields_keeps_its_managers_time() -> None:
+    live = stored(_updated(None, stored(deployment(replicas=1, paused=True), uid=""), "a", 1))
+    assert times(_updated(live, stored(deployment(replicas=1)), "a", 2)) == {"a": T[1]}
 
 
 # --- apply --------------------------------------------------------------------------------------------------------
@@ -417,6 +430,25 @@ def test_ownership_is_compared_in_each_managers_api_version() -> None:
     assert moved["size"] == 1
     assert "other" not in moved
     assert owners(moved) == {("a", "Apply"): {"f:size": {}}}
+
+
+def test_failed_conversion_fails_an_apply_and_clears_the_owners_of_an_update() -> None:
+    def fail(obj: Object, version: str) -> None:
+        raise ConversionError("out of order")
+
+    v1, v2 = (FieldManager(None, "example.com", v, "Thing", convert=fail) for v in ("v1", "v2"))
+    one = {"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "t"}, "size": 1}
+    two = {**one, "apiVersion": "example.com/v2"}
+    live = {**v1.apply(None, one, "a"), "apiVersion": "example.com/v2"}
+    for manager in ("a", "b"):
+        with pytest.raises(StatusError, match=r"^out of order$") as caught:
+            v2.apply(live, two, manager)
+        assert caught.value.code == 500
+    assert v2.update(live, live, "b") == two
+
+
+def test_apply_of_only_an_empty_keyed_list_owns_nothing() -> None:
+    assert owners(MANAGER.apply(None, with_containers(), "a")) == {}
 
 
 def test_kinds_without_a_schema_have_granular_maps_and_atomic_lists() -> None:
