@@ -29,7 +29,8 @@ class Architecture:
 def _pc(directory: Path, slowdown: int = 5) -> list[str]:
     megahertz = re.search(r"cpu MHz\s*: (\d+)", Path("/proc/cpuinfo").read_text())
     clock = f"tsc_early_khz={int(megahertz[1]) * 1000 * slowdown}" if megahertz else ""
-    kernel_line = f"{_KERNEL_LINE} console=ttyS0 tsc=reliable clocksource=tsc {clock}"
+    # QEMU 7.2 can corrupt the flags in cmpxchg16b, which the kernel's allocator would use. The guest then panics.
+    kernel_line = f"{_KERNEL_LINE} console=ttyS0 clearcpuid=cx16 tsc=reliable clocksource=tsc {clock}"
     return ["qemu-system-x86_64", "-cpu", "Westmere", *_SHARED_OPTIONS, "-append", kernel_line]
 
 

@@ -100,6 +100,7 @@ def _write_ssh_config(directory: Path) -> int:
         UserKnownHostsFile /dev/null
         LogLevel ERROR
         ConnectTimeout 60
+        ServerAliveInterval 100
         ControlMaster auto
         ControlPath {directory}/%r.sock
         ControlPersist yes
