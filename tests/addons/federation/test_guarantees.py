@@ -134,7 +134,9 @@ class User:
         await self.apply_policies(self._random.choice([placement, weighted(**weights), DIVIDED]))
 
     async def apply_policies(self, placement):
-        stateless = self._random.choice([placement, {"clusterAffinity": placement.get("clusterAffinity", {})}])
+        # An apply that empties a map makes it null, which the schema refuses.
+        affinity = placement.get("clusterAffinity", {"exclude": []})
+        stateless = self._random.choice([placement, {"clusterAffinity": affinity}])
         failover = {"enabled": self._random.random() < 0.8}
         await self._hub.put(
             policy(selector(database()), selector(workload()), placement=placement, propagateDeps=True),
