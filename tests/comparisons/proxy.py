@@ -1,83 +1,138 @@
-"""Compares kube-proxy with our proxy: where TCP connections to a generated Service go, in each mode.
+"""Compares kube-proxy with our proxy: where the calls to a generated Service go, in each mode.
 
 Every proxy has a node of its own (:mod:`tests.proxy.netns`), and all watch one API server. A client outside, a pod and
-the node call each of the Service's addresses. The userspace mode is compared with kube-proxy's iptables, but only by
-the endpoints that answer: a relay shows its own address, and resets what the kernel would refuse or drop.
+the node call each of the Service's addresses, by TCP or UDP, over IPv4 and IPv6. The userspace mode is compared with
+kube-proxy's iptables, but only over IPv4, and by the endpoints that answer: a relay shows its own address, and resets
+what the kernel would refuse or drop.
+
+Session affinity leaves the endpoint to chance. So such a Service gets a twin on another port that has the affinity,
+while the Service itself shows the endpoints to choose from.
+
+``MK8S_PROXY_MODES`` names the modes, with commas. By default all run, but IPVS only where the kernel has it.
 
 No address is in two slices, because before v1.36 kube-proxy chooses between them at random.
 """
 
 import asyncio
 import contextlib
+import os
 import socket
 import subprocess
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
+from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
 from minik8s.proxy.endpoint import Endpoint
+from minik8s.proxy.ipvs.program import Ipvsadm
 from minik8s.proxy.userspace.balancer import Balancer
 from minik8s.proxy.userspace.relay import TcpRelay
 from tests.apiserver.harness import ApiServer, Process
 from tests.comparisons.clusters import leave_the_network
 from tests.comparisons.comparison import Comparison, Difference, Script, Targets
 from tests.comparisons.service_objects import api_server, conditions, created, some
-from tests.proxy.netns import CLIENT_IP, NODE_IP, POD_IPS, Network
-from tests.waiting import eventually_async
+from tests.proxy.netns import CLIENT_IP, CLIENT_IPV6, NODE_IP, NODE_IPV6, POD_IPS, POD_IPV6S, Network
+from tests.waiting import eventually_async, stretched
 
+
+@dataclass(frozen=True)
+class _Family:
+    """The addresses of one IP family."""
+
+    node: str
+    client: str
+    pods: Mapping[str, str]
+    pod_range: str
+    external: str
+    balancer: str
+    other_ranges: tuple[str, ...]
+
+    @property
+    def callers(self) -> dict[str, str]:
+        return {"client": self.client, "pod-a": self.pods["pod-a"], "node": self.node}
+
+    @property
+    def source_ranges(self) -> list[str]:
+        hosts = [f"{ip}/{128 if ':' in ip else 32}" for ip in (self.client, self.node, self.balancer)]
+        return [*hosts, self.pod_range, *self.other_ranges]
+
+
+_FAMILIES = {
+    "IPv4": _Family(
+        NODE_IP, CLIENT_IP, POD_IPS, "10.244.0.0/16", "198.51.100.7", "203.0.113.7", ("192.0.2.0/24", "0.0.0.0/0")
+    ),
+    "IPv6": _Family(
+        NODE_IPV6, CLIENT_IPV6, POD_IPV6S, "fd00:244::/32", "2001:db8:1::7", "2001:db8:2::7", ("fd00:9::/64", "::/0")
+    ),
+}
 #: Our mode -> kube-proxy's.
-_MODES = {"iptables": "iptables", "nftables": "nftables", "userspace": "iptables"}
-_EXTERNAL_IP, _BALANCER_IP = "198.51.100.7", "203.0.113.7"
-_CALLERS = {"client": CLIENT_IP, "pod-a": POD_IPS["pod-a"], "node": NODE_IP}
-#: One of two endpoints is missed once in 500 million times.
-_CALLS = 30
+_MODES = {"iptables": "iptables", "nftables": "nftables", "userspace": "iptables", "ipvs": "ipvs"}
+#: One of two endpoints is missed once in 8 million times.
+_CALLS = 24
 _DROP_SECONDS = 1.0
 #: For an address that has answered once, so that a busy machine does not look like a drop.
 _ANSWER_SECONDS = 10.0
-_RANGES = [f"{CLIENT_IP}/32", f"{NODE_IP}/32", "10.244.0.0/16", "192.0.2.0/24", "0.0.0.0/0", "2001:db8::/32"]
 #: Created after a script's objects, so that a proxy that serves it serves them too.
 _MARKER = [
-    {"service": {"ports": [{"port": 80}]}},
-    {
-        "slice": {
-            "addressType": "IPv4",
-            "endpoints": [{"addresses": [POD_IPS["pod-b"]]}],
-            "ports": [{"name": "", "port": 8080}],
+    {"service": {"ports": [{"port": 80}], "ipFamilyPolicy": "RequireDualStack"}},
+    *(
+        {
+            "slice": {
+                "addressType": name,
+                "endpoints": [{"addresses": [family.pods["pod-b"]]}],
+                "ports": [{"name": "", "port": 8080}],
+            }
         }
-    },
+        for name, family in _FAMILIES.items()
+    ),
 ]
 
 
 def generate(random: Random) -> Script:
+    protocol = random.choice(["TCP", "UDP"])
+    families = some(random, list(_FAMILIES), least=1)
+    script = [_service(random, protocol, families)]
+    ports = [{"name": "", "port": 8080, "protocol": protocol}]
+    for family in families:
+        hints = some(random, ["forZones", "forNodes"])
+        endpoints = [_endpoint(random, *pod, hints) for pod in _FAMILIES[family].pods.items() if random.random() < 0.8]
+        script += [{"slice": {"addressType": family, "endpoints": [each], "ports": ports}} for each in endpoints]
+    return script
+
+
+def _service(random: Random, protocol: str, families: list[str]) -> Object:
+    """Return a Service's step. Its external addresses and source ranges may be of a family that it does not have."""
     kind = random.choice(["ClusterIP", "NodePort", "LoadBalancer", "LoadBalancer"])
     spec = {
         "type": kind,
-        "ports": [{"port": 80}],
+        "ports": [{"port": 80, "protocol": protocol}],
+        "ipFamilies": families,
+        "ipFamilyPolicy": "SingleStack" if len(families) == 1 else "RequireDualStack",
         "internalTrafficPolicy": random.choice(["Cluster", "Cluster", "Local"]),
+        "sessionAffinity": random.choice(["None", "None", "ClientIP"]),
     }
     step = {"service": spec}
     if random.random() < 0.5:
-        spec["externalIPs"] = [_EXTERNAL_IP]
+        spec["externalIPs"] = [family.external for family in some(random, list(_FAMILIES.values()), least=1)]
     if kind != "ClusterIP" or "externalIPs" in spec:
         spec["externalTrafficPolicy"] = random.choice(["Cluster", "Local"])
     if kind == "LoadBalancer":
-        spec["loadBalancerSourceRanges"] = some(random, _RANGES, most=2)
+        ranges = (some(random, family.source_ranges, most=2) for family in _FAMILIES.values())
+        spec["loadBalancerSourceRanges"] = [each for of_family in ranges for each in of_family]
         spec["allocateLoadBalancerNodePorts"] = random.random() < 0.8
-        ingress = {"ip": _BALANCER_IP, "ipMode": random.choice(["VIP", "VIP", "VIP", "Proxy"])}
-        step["status"] = {"loadBalancer": {"ingress": [ingress]}}
-    hints = some(random, ["forZones", "forNodes"])
-    endpoints = [_endpoint(random, address, hints) for address in POD_IPS.values() if random.random() < 0.8]
-    ports = [{"name": "", "port": 8080}]
-    return [step, *({"slice": {"addressType": "IPv4", "endpoints": [each], "ports": ports}} for each in endpoints)]
+        modes = ["VIP", "VIP", "VIP", "Proxy"]
+        ingress = [{"ip": family.balancer, "ipMode": random.choice(modes)} for family in _FAMILIES.values()]
+        step["status"] = {"loadBalancer": {"ingress": ingress}}
+    return step
 
 
-def _endpoint(random: Random, address: str, hints: list[str]) -> Object:
+def _endpoint(random: Random, pod: str, address: str, hints: list[str]) -> Object:
     names = {"forZones": ["a", "b"], "forNodes": ["node", "other"]}
     # pod-a calls too. Since v1.36, nftables lets a pod reach itself only if its endpoint names the node.
-    node = "node" if address == POD_IPS["pod-a"] else random.choice(["node", "other", "other", ""])
+    node = "node" if pod == "pod-a" else random.choice(["node", "other", "other", ""])
     return {
         "addresses": [address],
         "conditions": conditions(random),
@@ -86,56 +141,183 @@ def _endpoint(random: Random, address: str, hints: list[str]) -> Object:
     }
 
 
-@dataclass(frozen=True)
-class _Calls:
-    """What the calls from one place to one address have shown."""
+def _named_scripts(script: Script) -> list[tuple[str, Script]]:
+    """Return the script as the Service ``web`` without affinity. If it has affinity, so does the twin ``sticky``."""
 
-    servers: frozenset[str]
-    details: frozenset[str]
+    def changed(**fields: object) -> Script:
+        return [{**step, "service": step["service"] | fields} if "service" in step else step for step in script]
 
-    def describe(self, mode: str) -> str:
-        return ", ".join(sorted(self.servers if mode == "userspace" else self.details)) or "no answer"
+    spec = next((step["service"] for step in script if "service" in step), {})
+    if spec.get("sessionAffinity") != "ClientIP":
+        return [("web", script)]
+    return [("web", changed(sessionAffinity="None")), ("sticky", changed(ports=[spec["ports"][0] | {"port": 81}]))]
 
 
-async def _call(network: Network, caller: str, address: str, port: int, seconds: float) -> tuple[str, str]:
+# --- calling ----------------------------------------------------------------------------------------------------------
+
+
+class _Route(NamedTuple):
+    """Who calls which address of which Service."""
+
+    service: str
+    family: str
+    caller: str
+    place: str
+
+
+class _Target(NamedTuple):
+    address: str
+    port: int
+    protocol: str
+
+
+class _Result(NamedTuple):
+    """The pod that has answered, and whose address it saw. Without a pod, ``detail`` is what happened instead."""
+
+    server: str
+    detail: str
+
+
+_Observed = dict[_Route, set[_Result]]
+_DROPPED = _Result("", "dropped")
+_SEES_CALLER = "sees the caller"
+
+
+def _cluster_ips(service: Object) -> dict[str, str]:
+    return dict(zip(service["spec"]["ipFamilies"], service["spec"]["clusterIPs"], strict=True))
+
+
+def _routes(name: str, service: Object, families: list[str]) -> Iterator[tuple[_Route, _Target]]:
+    port = service["spec"]["ports"][0]
+    for family in families:
+        addresses = _FAMILIES[family]
+        places = {"external IP": (addresses.external, port["port"]), "balancer": (addresses.balancer, port["port"])}
+        if cluster_ip := _cluster_ips(service).get(family):
+            places["cluster IP"] = (cluster_ip, port["port"])
+        if node_port := port.get("nodePort"):
+            places["node port"] = (addresses.node, node_port)
+        for place, address in places.items():
+            for caller in addresses.callers:
+                yield _Route(name, family, caller, place), _Target(*address, port["protocol"])
+
+
+async def _call(network: Network, route: _Route, target: _Target, seconds: float) -> _Result:
+    address, port, protocol = target
     try:
-        server, source = await network.ask(caller, address, port, patience=seconds)
-    except TimeoutError:
-        return "", "dropped"
+        server, source = await network.ask(route.caller, address, port, protocol=protocol, patience=seconds)
+    except (TimeoutError, PermissionError):  # the sender of a datagram learns that its own node has filtered it
+        return _DROPPED
     except OSError:
-        return "", "refused"
-    return server, f"{server} sees {'the caller' if source == _CALLERS[caller] else 'the node'}"
+        return _Result("", "refused")
+    is_caller = source == _FAMILIES[route.family].callers[route.caller]
+    return _Result(server, _SEES_CALLER if is_caller else "sees the node")
 
 
-async def _calls(network: Network, turn: asyncio.Lock, caller: str, address: str, port: int) -> _Calls:
-    results = [await _call(network, caller, address, port, _DROP_SECONDS)]
-    if results[0][0]:
-        async with turn:  # a relay takes its endpoints in turn, so calls that overlap could miss one
-            results += [await _call(network, caller, address, port, _ANSWER_SECONDS) for _ in range(_CALLS)]
-    return _Calls(frozenset(server for server, _ in results if server), frozenset(detail for _, detail in results))
+async def _repeat(network: Network, route: _Route, target: _Target) -> set[_Result]:
+    results = set()
+    for _ in range(_CALLS):
+        results.add(await _call(network, route, target, _ANSWER_SECONDS))
+        if len(results) == len(POD_IPS):
+            break
+    return results
 
 
-async def _observe(network: Network, services: dict[str, Object]) -> dict[str, _Calls]:
-    async def is_synced() -> bool:
-        server, _ = await network.ask("pod-a", services["marker"]["spec"]["clusterIP"], 80, patience=0.2)
-        return bool(server)
+def _families(mode: str) -> list[str]:
+    return ["IPv4"] if mode == "userspace" else list(_FAMILIES)
 
-    await eventually_async(is_synced, "the proxy serves the objects", ignoring=(OSError,))
-    if "web" not in services:
-        return {}
+
+async def _wait_for(marker: Object, network: Network, mode: str) -> None:
+    async def is_served() -> bool:
+        addresses = [_cluster_ips(marker)[family] for family in _families(mode)]
+        return all([(await network.ask("pod-a", address, 80, patience=0.2))[0] for address in addresses])
+
+    await eventually_async(is_served, f"the proxy in mode {mode} serves the objects", ignoring=(OSError,))
+
+
+async def _observe(network: Network, mode: str, services: dict[str, Object]) -> _Observed:
     # A call that reuses the source port of an earlier script's unanswered one would share its fate.
     await asyncio.to_thread(
         subprocess.run, [*network.command_prefix, "conntrack", "-F"], check=True, capture_output=True
     )
-    spec = services["web"]["spec"]
-    places = {"cluster IP": (spec["clusterIP"], 80), "external IP": (_EXTERNAL_IP, 80), "balancer": (_BALANCER_IP, 80)}
-    if node_port := spec["ports"][0].get("nodePort"):
-        places["node port"] = (NODE_IP, node_port)
-    turn = asyncio.Lock()
-    calls = {
-        f"{caller} to {name}": _calls(network, turn, caller, *places[name]) for name in places for caller in _CALLERS
+    routes = dict(route for name, service in services.items() for route in _routes(name, service, _families(mode)))
+    first = await asyncio.gather(*(_call(network, *route, stretched(_DROP_SECONDS)) for route in routes.items()))
+    # One route at a time: a relay takes its endpoints in turn, so calls that overlap could miss one.
+    return {
+        route: await _repeat(network, route, routes[route]) if result.server else {result}
+        for route, result in zip(routes, first, strict=True)
     }
-    return dict(zip(calls, await asyncio.gather(*calls.values()), strict=True))
+
+
+# --- describing -------------------------------------------------------------------------------------------------------
+
+
+def _servers(results: set[_Result]) -> frozenset[str]:
+    return frozenset(result.server for result in results if result.server)
+
+
+def _describe(observed: _Observed, mode: str) -> Iterator[str]:
+    for route, results in observed.items():
+        if route.family not in _families(mode):
+            continue
+        choices = observed[route._replace(service="web")]
+        if route.service == "sticky" and len(results) == 1 and _servers(results) and results <= choices:
+            text = "always one of its endpoints"
+        elif mode == "userspace":
+            text = ", ".join(sorted(_servers(results))) or "no answer"
+        else:
+            text = ", ".join(" ".join(result).strip() for result in sorted(results))
+        yield f"{mode}: {route.service}: {route.family}: {route.caller} to {route.place}: {text}"
+    if mode != "ipvs":  # there, each address has an affinity of its own
+        yield from _describe_shared_affinity(observed, mode)
+
+
+def _describe_shared_affinity(observed: _Observed, mode: str) -> Iterator[str]:
+    """Say how many endpoints a caller gets at all addresses together, if these offer it the same ones."""
+    answered = [route for route, results in observed.items() if route.service == "sticky" and _servers(results)]
+    for family in _families(mode):
+        for caller in _FAMILIES[family].callers:
+            routes = [route for route in answered if (route.family, route.caller) == (family, caller)]
+            if len({_servers(observed[route._replace(service="web")]) for route in routes}) == 1:
+                servers = {server for route in routes for server in _servers(observed[route])}
+                yield f"{mode}: sticky: {family}: {caller} to all addresses: {len(servers)} of its endpoints"
+
+
+def _without_remote_replies(observed: _Observed, script: Script) -> _Observed:
+    """Return what kube-proxy's IPVS mode would have shown if the other nodes' pods really were there.
+
+    Without a local endpoint, it sends a client outside to a remote one, and relies on the loss of the reply, which
+    does not pass this node. Here every reply does.
+    """
+    endpoints = [endpoint for step in script if "slice" in step for endpoint in step["slice"]["endpoints"]]
+    local = {endpoint["addresses"][0] for endpoint in endpoints if endpoint.get("nodeName") == "node"}
+
+    def is_lost(route: _Route, result: _Result) -> bool:
+        is_direct = route.caller == "client" and result.detail == _SEES_CALLER
+        return is_direct and _FAMILIES[route.family].pods[result.server] not in local
+
+    return {
+        route: {_DROPPED if is_lost(route, result) else result for result in results}
+        for route, results in observed.items()
+    }
+
+
+# --- the nodes --------------------------------------------------------------------------------------------------------
+
+
+async def _chosen_modes() -> list[str]:
+    if named := os.environ.get("MK8S_PROXY_MODES"):
+        modes = named.split(",")
+        if not set(modes) <= set(_MODES):
+            raise SystemExit(f"MK8S_PROXY_MODES={named}: the modes are {', '.join(_MODES)}")
+    else:
+        modes = list(_MODES)
+    if "ipvs" in modes and (reason := await Ipvsadm().why_unusable()):
+        if named:
+            raise SystemExit(f"cannot compare the mode ipvs: {reason}")
+        print(f"not comparing the mode ipvs: {reason}")
+        modes.remove("ipvs")
+    print(f"modes: {', '.join(modes)}", flush=True)
+    return modes
 
 
 @contextlib.asynccontextmanager
@@ -143,19 +325,26 @@ async def _node(name: str, command: list, mode: str, server: ApiServer, folder: 
     """Run a proxy on a new node, from which a relay leads to the API server."""
     async with contextlib.AsyncExitStack() as stack:
         network = stack.enter_context(Network(name))
-        for pod in POD_IPS:
-            await stack.enter_async_context(network.tcp_server(pod, 8080))
+        network.add_ipv6()
+        for family in _FAMILIES.values():
+            for pod in family.pods:
+                await stack.enter_async_context(network.tcp_server(pod, 8080, family.pods))
+                await stack.enter_async_context(network.udp_server(pod, 8080, family.pods))
         balancer = Balancer(lambda: 0)
         balancer.update([Endpoint("127.0.0.1", server.port, True, True, True, False)], 0)
         relay = TcpRelay(balancer)
         with network.inside("node"):
             listener = socket.create_server(("127.0.0.1", server.port))
-            Path("/proc/sys/net/ipv4/icmp_ratemask").write_text("0")  # or a refusal could look like a drop
+            # Or a refusal could look like a drop.
+            Path("/proc/sys/net/ipv4/icmp_ratemask").write_text("0")
+            Path("/proc/sys/net/ipv6/icmp/ratemask").write_text("\n")
         with network.inside("client"):  # what no proxy has taken ends there
             Path("/proc/sys/net/ipv4/ip_forward").write_text("0")
+            Path("/proc/sys/net/ipv6/conf/all/forwarding").write_text("0")
         await relay.start_on(listener)
         stack.push_async_callback(relay.stop)
-        flags = [f"--kubeconfig={server.kubeconfig}", "--hostname-override=node", "--cluster-cidr=10.244.0.0/16"]
+        pod_ranges = ",".join(_FAMILIES[family].pod_range for family in _families(mode))
+        flags = [f"--kubeconfig={server.kubeconfig}", "--hostname-override=node", f"--cluster-cidr={pod_ranges}"]
         stack.callback(Process(name, [*network.command_prefix, *command, *flags, f"--proxy-mode={mode}"], folder).stop)
         yield network
 
@@ -169,13 +358,14 @@ class ProxyComparison(Comparison):
     @contextlib.asynccontextmanager
     async def targets(self, real: Path, folder: Path) -> AsyncIterator[Targets]:
         leave_the_network()
+        modes = await _chosen_modes()
         async with contextlib.AsyncExitStack() as stack:
             server, self._client = await stack.enter_async_context(api_server(folder))
             metadata = {"name": "node", "labels": {"topology.kubernetes.io/zone": "a"}}
-            status = {"addresses": [{"type": "InternalIP", "address": NODE_IP}]}
+            status = {"addresses": [{"type": "InternalIP", "address": family.node} for family in _FAMILIES.values()]}
             await self._client.resource("v1", "nodes").create({"metadata": metadata, "status": status})
 
-            async def start(side: str, command: list, modes: set[str]) -> dict[str, Network]:
+            async def start(side: str, command: list, modes: list[str]) -> dict[str, Network]:
                 nodes = {mode: _node(f"{side}-{mode}", command, mode, server, folder) for mode in modes}
                 return {mode: await stack.enter_async_context(node) for mode, node in nodes.items()}
 
@@ -186,19 +376,32 @@ class ProxyComparison(Comparison):
                 "--oom-score-adj=0",
             ]
             ours = [sys.executable, "-m", "minik8s.proxy", f"--host-address={CLIENT_IP}"]
-            yield Targets(await start("real", kube_proxy, set(_MODES.values())), await start("ours", ours, set(_MODES)))
+            real_modes = [_MODES[mode] for mode in modes]
+            yield Targets(await start("real", kube_proxy, real_modes), await start("ours", ours, modes))
 
     async def compare(self, targets: Targets, script: Script, name: str) -> Difference | None:
-        async def observe(networks: dict[str, Network]) -> dict[str, dict[str, _Calls]]:
-            found = await asyncio.gather(*(_observe(network, services) for network in networks.values()))
+        async def observe(networks: dict[str, Network]) -> dict[str, _Observed]:
+            found = await asyncio.gather(*(_observe(network, mode, services) for mode, network in networks.items()))
             return dict(zip(networks, found, strict=True))
 
-        async with created(self._client, name, ("web", script), ("marker", _MARKER)) as services:
+        async with contextlib.AsyncExitStack() as stack:
+
+            async def create(namespace: str, *scripts: tuple[str, Script]) -> dict[str, Object]:
+                made = await stack.enter_async_context(created(self._client, namespace, *scripts, ("marker", _MARKER)))
+                marker = made.pop("marker")
+                for networks in targets:
+                    for mode, network in networks.items():
+                        await _wait_for(marker, network, mode)
+                return made
+
+            services = await create(name, *_named_scripts(script))
+            if "ipvs" in targets.ours:  # its syncs are not atomic: only the next one shows that one has ended
+                await create(f"{name}-next")
             real, ours = await asyncio.gather(*map(observe, targets))
-        real_text = [
-            f"{mode}: {key}: {calls.describe(mode)}" for mode in _MODES for key, calls in real[_MODES[mode]].items()
-        ]
-        our_text = [f"{mode}: {key}: {calls.describe(mode)}" for mode in _MODES for key, calls in ours[mode].items()]
+        if "ipvs" in real:
+            real["ipvs"] = _without_remote_replies(real["ipvs"], script)
+        real_text = [line for mode in ours for line in _describe(real[_MODES[mode]], mode)]
+        our_text = [line for mode in ours for line in _describe(ours[mode], mode)]
         return self.difference(len(script), "\n".join(real_text), "\n".join(our_text))
 
 
