@@ -64,17 +64,21 @@ class _Entry:
         """Return one endpoint at most: the kernel does not try another if that one refuses."""
         port = self.forward.port
         settings = self.forward.settings
-        # The node calls an address of its own from that address.
-        source = settings.node_ip if client_ip == self.ip and settings.node_ip else client_ip
+        source = self._source(client_ip)
         if self.access is _Access.LOAD_BALANCER and not sourceranges.admit(port.source_ranges, source):
             return []
         is_local = port.internal_local
         if self.access is not _Access.CLUSTER_IP:
             is_local = port.external_local and not _is_insider(source, settings)
-        return (self.forward.local if is_local else self.forward.cluster).choices(client_ip)[:1]
+        return (self.forward.local if is_local else self.forward.cluster).choices(source)[:1]
 
     def used(self, client_ip: str, endpoint: Endpoint) -> None:
-        self.forward.cluster.used(client_ip, endpoint)
+        self.forward.cluster.used(self._source(client_ip), endpoint)
+
+    def _source(self, client_ip: str) -> str:
+        """Return the address by which a client is known. The node calls an address of its own from that address."""
+        node_ip = self.forward.settings.node_ip
+        return node_ip if client_ip == self.ip and node_ip else client_ip
 
 
 def _is_insider(client_ip: str, settings: Settings) -> bool:

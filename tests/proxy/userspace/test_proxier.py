@@ -40,9 +40,9 @@ async def echo_server(name: str) -> AsyncIterator[int]:
         server.close()
 
 
-async def talk(port: int, data: bytes = b"hello", host: str = "127.0.0.1") -> bytes:
+async def talk(port: int, data: bytes = b"hello", host: str = "127.0.0.1", source: str = "") -> bytes:
     async with asyncio.timeout(stretched(5)):
-        reader, writer = await asyncio.open_connection(host, port)
+        reader, writer = await asyncio.open_connection(host, port, local_addr=(source, 0) if source else None)
         writer.write(data)
         writer.write_eof()
         try:
@@ -192,6 +192,13 @@ async def test_the_node_itself_is_exempt_from_the_external_traffic_policy(forwar
     async with echo_server("a") as a, echo_server("b") as b:
         await serve_pair(forwarder, (a, b), externalTrafficPolicy="Local")
         assert await reached(forwarder, EXTERNAL) == {b"a", b"b"}
+
+
+async def test_the_node_keeps_its_endpoint_at_all_addresses_of_a_service(forwarder: Forwarder) -> None:
+    forwarder.proxy.set_settings(Settings(node_ip="192.0.2.1"))
+    async with echo_server("a") as a, echo_server("b") as b:
+        await serve_pair(forwarder, (a, b), sessionAffinity="ClientIP")
+        assert len({await talk(forwarder.port, host=host, source=host) for host in (BALANCER, EXTERNAL)}) == 1
 
 
 async def test_port_conflict_does_not_affect_other_services(forwarder: Forwarder) -> None:
