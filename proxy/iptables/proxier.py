@@ -24,6 +24,7 @@ class IptablesProxier(BaseProxier[PortRules]):
         #: Awaited before the first NodePort is written. Returns whether its connections on 127.0.0.1 can be counted.
         self.set_up_counter: Callable[[Iptables], Awaitable[bool]] | None = None
         self._has_counter = False
+        self._has_random_fully = False
 
     def _port_rules(self, port: ServicePort, endpoints: Sequence[Endpoint]) -> PortRules:
         is_counted = self._has_counter and port.node_port
@@ -40,14 +41,19 @@ class IptablesProxier(BaseProxier[PortRules]):
         new_chains = {name for i in written if i in self._rules for name in self._rules[i].nat_chains}
         if full:
             tables = await self._iptables.save()
+            self._has_random_fully = tables.has_random_fully
             stale_chains = sorted(tables.port_chains() - new_chains)
             # A full sync also restores the jumps from the built-in chains, and the canaries.
-            text = with_jumps(restore_input(self._rules, self._settings, stale_chains=stale_chains), tables)
+            text = with_jumps(self._restore_input(None, stale_chains), tables)
         else:
-            text = restore_input(self._rules, self._settings, changed=ids, stale_chains=sorted(old_chains - new_chains))
+            text = self._restore_input(ids, sorted(old_chains - new_chains))
         await self._iptables.restore(text)
         metrics.rules_last.set(text.count("\n-A "))
         return ids
+
+    def _restore_input(self, changed: list[PortId] | None, stale_chains: list[str]) -> str:
+        settings = replace(self._settings, random_fully=self._has_random_fully)
+        return restore_input(self._rules, settings, changed=changed, stale_chains=stale_chains)
 
     async def _alive(self) -> bool:
         return await self._iptables.canary_alive()

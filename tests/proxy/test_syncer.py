@@ -75,6 +75,12 @@ async def test_pod_source_ip_is_preserved_and_external_traffic_is_masqueraded(no
     assert (await node.network.ask("client", NODE_IP, 30080))[1] == "10.244.0.5"
 
 
+async def test_masquerading_chooses_source_ports_at_random(node: Node) -> None:
+    for endpoint in (A, B):  # a full sync, and a partial one
+        await node.serve(endpoint)
+        assert ("--random-fully" if node.mode == IPTABLES else "masquerade fully-random") in node.written()
+
+
 async def test_a_pod_reaches_itself_through_its_service(node: Node) -> None:
     await node.serve(A_HERE)
     assert await node.network.ask("pod-a", CLUSTER_IP, 80) == ("pod-a", "10.244.0.1")
