@@ -38,12 +38,16 @@ class Access(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """A virtual server as it should be. Without ``source_ranges``, every client may use it."""
+    """A virtual server as it should be.
+
+    Without ``source_ranges``, every client may use it. They admit the node if they have the server's own bare address.
+    """
 
     access: Access
     endpoints: Sequence[Endpoint]
     affinity_seconds: int
     source_ranges: tuple[str, ...] = ()
+    health_check_node_port: int = 0
 
 
 @dataclass(slots=True)
@@ -77,16 +81,20 @@ def port_servers(
         servers[Place(ip, port.protocol, port.port)] = external
     for ip in port.load_balancer_ips:
         servers[Place(ip, port.protocol, port.port)] = replace(external, source_ranges=_sources(port, ip, settings))
-    internal = usable.local if port.internal_local else usable.cluster
+    # Without a local endpoint, upstream falls back to the cluster's. Only a port with an external address has those.
+    internal = usable.local if port.internal_local and usable.local else usable.cluster
     servers[Place(port.cluster_ip, port.protocol, port.port)] = Server(
-        Access.CLUSTER_IP, internal, port.affinity_seconds
+        Access.CLUSTER_IP, internal, port.affinity_seconds, health_check_node_port=port.health_check_node_port
     )
     return servers
 
 
 def _sources(port: ServicePort, ip: str, settings: Settings) -> tuple[str, ...]:
     """Return the ranges that may use a load balancer's ``ip``, which is also the source of this node's own traffic."""
-    admits_node = settings.node_ip and any(ip_address(settings.node_ip) in ip_network(s) for s in port.source_ranges)
+    networks = [ip_network(text) for text in port.source_ranges]
+    if any(network.prefixlen == 0 for network in networks):
+        return ()
+    admits_node = settings.node_ip and any(ip_address(settings.node_ip) in network for network in networks)
     return (*port.source_ranges, ip) if admits_node else port.source_ranges
 
 
