@@ -68,8 +68,6 @@
 - why: the same refusal, but an empty value, a path or a kind is written otherwise
   question: '^(customresourcedefinitions|ingressclasses|lamps): \w+ (from an empty object|spec=null|another kind|its kind)$|spec/rules=\[\]$|^runtimeclasses: .*tolerations|params.a == 1'
 - why: a warning is missing, or one too many
-  question: '^endpoints: patch as|"format": "nope"'
-- why: a definition's status changes no labels
-  question: '^customresourcedefinitions: patch status$'
+  question: '^endpoints: patch as'
 - why: other columns
   question: '^csistoragecapacities: print$'
