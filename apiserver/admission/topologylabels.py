@@ -20,7 +20,9 @@ class PodTopologyLabels(Plugin):
     async def admit(self, attributes: Attributes) -> None:
         obj = attributes.obj or {}
         if attributes.resource_path == "pods/binding":
-            self._copy_labels(obj, (obj.get("target") or {}).get("name") or "")
+            target = obj.get("target") or {}
+            if target.get("kind") == "Node":  # as upstream, although a Binding may leave the kind out
+                self._copy_labels(obj, target.get("name") or "")
         elif attributes.resource_path == "pods":
             self._copy_labels(obj, obj["spec"].get("nodeName") or "")
 

@@ -1,6 +1,5 @@
 """The PodTopologyLabels admission plugin copies a node's topology labels to the pods bound to it."""
 
-from minik8s.apimachinery.meta import Object
 from tests.apiserver.conftest import Api
 from tests.apiserver.manifests import pod
 
@@ -10,11 +9,12 @@ async def test_a_pod_gets_the_zone_of_its_node_when_it_is_bound(api: Api, namesp
     labels = {"topology.kubernetes.io/zone": "a", "topology.kubernetes.io/region": "north", "rack": "7"}
     await api.create("/api/v1/nodes", {"metadata": {"name": node, "labels": labels}})
     await api.synced("/api/v1/nodes")
-    await api.create(pods, pod("bound"))
-    target: Object = {"metadata": {"name": "bound"}, "target": {"name": node}}
-    await api.create(f"{pods}/bound/binding", target)
+    for name, target in (("bound", {"kind": "Node", "name": node}), ("kindless", {"name": node})):
+        await api.create(pods, pod(name))
+        await api.create(f"{pods}/{name}/binding", {"metadata": {"name": name}, "target": target})
     await api.create(pods, {**pod("placed", nodeName=node), "metadata": {"name": "placed", "labels": {"a": "b"}}})
     zone = {name: value for name, value in labels.items() if name != "rack"}
     assert (await api.get(f"{pods}/bound"))["metadata"]["labels"] == zone
     assert (await api.get(f"{pods}/placed"))["metadata"]["labels"] == {"a": "b", **zone}
+    assert "labels" not in (await api.get(f"{pods}/kindless"))["metadata"]
     await api.http.delete(f"/api/v1/nodes/{node}")
