@@ -1,8 +1,8 @@
 """POSTs JSON reviews to admission and conversion webhooks over HTTPS. Upstream: ``webhook.ClientManager``.
 
 Connections are pooled, because a TLS handshake costs more than most calls. Webhooks are untrusted: responses have a
-size and a time limit, and redirects are not followed. Error messages match Go's client, because users search for
-them.
+size and a time limit, and a redirect is followed only on the same server. Error messages match Go's client, because
+users search for them.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 from urllib.parse import quote as url_quote
-from urllib.parse import urlsplit
+from urllib.parse import urljoin, urlsplit
 
 import orjson
 
@@ -35,6 +35,11 @@ MAX_RESPONSE_BYTES = 5 * 1024 * 1024
 _MAX_ERROR = 2048
 #: The most servers cached.
 _MAX_SERVERS = 200
+#: The redirects that repeat a POST. After any other, Go's client sends a GET without the review.
+_REDIRECTS = (307, 308)
+#: Go's HTTP client gives up at the tenth redirect.
+_MAX_REQUESTS = 10
+_PATH_CHARACTERS = "/%:@!$&()*+,;=~"
 _MESSAGES = {
     400: "the server rejected our request for an unknown reason",
     401: "the server has asked for the client to provide credentials",
@@ -68,7 +73,7 @@ class WebhookClient:
         ``seconds``.
         """
         server, path = self._server(config)
-        target = f"{url_quote(clean_path(path), safe='/%:@!$&()*+,;=~')}?timeout={seconds}s"
+        target = f"{url_quote(clean_path(path), safe=_PATH_CHARACTERS)}?timeout={seconds}s"
         post = f"Post {quote(server.origin + target)}"
         try:
             async with asyncio.timeout(seconds):
@@ -133,6 +138,15 @@ class _Server:
         self._pool = httpstream.Pool(lambda: Location(*resolve_address(), tls, name))
 
     async def post(self, target: str, body: bytes) -> tuple[StreamedResponse, bytes]:
+        """POST a body, following redirects on this server. Raises HttpError."""
+        for _ in range(_MAX_REQUESTS):
+            response, content = await self._post_once(target, body)
+            if response.status not in _REDIRECTS or not response.headers.get("location"):
+                return response, content
+            target = _redirect_target(self.origin + target, response.headers["location"])
+        raise HttpError(f"stopped after {_MAX_REQUESTS} redirects")
+
+    async def _post_once(self, target: str, body: bytes) -> tuple[StreamedResponse, bytes]:
         headers = [
             ("Host", self._authority), ("User-Agent", "kube-apiserver-admission"), ("Accept", "application/json, */*"),
             ("Content-Type", "application/json"),
@@ -145,6 +159,21 @@ class _Server:
 
     def close(self) -> None:
         self._pool.close()
+
+
+def _redirect_target(url: str, location: str) -> str:
+    """Return the path and query to which a request for ``url`` is redirected. Raises HttpError for another server."""
+    try:
+        old = urlsplit(url)
+        new = urlsplit(urljoin(url, location))
+        is_same_server = (new.scheme, new.hostname, new.port or 443) == (old.scheme, old.hostname, old.port or 443)
+    except ValueError as error:
+        raise HttpError(f"failed to parse Location header {quote(location)}: {error}") from None
+    if not is_same_server:
+        remedy = "put that address into the webhook's clientConfig"
+        raise HttpError(f"a redirect to another server, {quote(location)}, is not followed in this cluster: {remedy}")
+    target = (new.path or "/") + (f"?{new.query}" if new.query else "")
+    return url_quote(target, safe=f"{_PATH_CHARACTERS}?")
 
 
 async def read(answer: StreamedResponse, most: int = MAX_RESPONSE_BYTES) -> bytes:

@@ -31,6 +31,7 @@ from minik8s.util.formats import jsonvalue
 
 log = logging.getLogger(__name__)
 _SPAN_NAMES = {"admit": "Call mutating webhook", "validating": "Call validating webhook"}
+_CONNECT_REMEDY = " in this cluster: let the webhook deny such a request instead, or remove CONNECT from its rules"
 
 
 @contextmanager
@@ -187,7 +188,8 @@ class WebhookDispatcher:
         """Apply a webhook's JSON patch to the object and return whether it changed."""
         if attributes.obj is None or attributes.operation == "CONNECT":
             why = "attempted to modify the object, which is not supported for this operation"
-            raise errors.internal(f"admission webhook {quote(hook.name)} {why}")
+            remedy = _CONNECT_REMEDY if attributes.operation == "CONNECT" else ""
+            raise errors.internal(f"admission webhook {quote(hook.name)} {why}{remedy}")
         try:
             new = await patched(self._context, row, attributes, operations)
         except StatusError:

@@ -13,7 +13,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient, trust
 from minik8s.net import httpstream
 from minik8s.net.httpstream import HttpError, Location
-from tests.apiserver.admission.webhook_server import WebhookServer, running
+from tests.apiserver.admission.webhook_server import Handler, WebhookServer, running
 from tests.apiserver.harness import Pki
 
 _QUESTION: Object = {"request": {"uid": "u"}}
@@ -70,6 +70,35 @@ async def test_only_servers_verified_by_the_ca_bundle_are_called(server: Webhook
     with pytest.raises(HttpError, match=f"{tls} is valid for .*, not other.default.svc"):
         await httpstream.connect(Location("127.0.0.1", server.port, trust(server.bundle), "other.default.svc"))
     assert server.asked["/"] == []
+
+
+def _redirect(location: str, status: int = 307) -> Handler:
+    head = f"HTTP/1.1 {status} X\r\nLocation: {location}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
+    return lambda _: head.encode()
+
+
+@pytest.mark.parametrize(("status", "is_absolute"), [(307, False), (308, True)])
+async def test_a_redirect_on_the_same_server_is_followed(server: WebhookServer, status: int, is_absolute: bool) -> None:
+    url = server.on("/check/", {"allowed": False})["url"]
+    config = server.on("/check", _redirect(f"{url if is_absolute else '/check/'}?a=b", status))
+
+    answer = await _client().ask(config, _QUESTION, 5)
+
+    assert answer["response"] == {"uid": "u", "allowed": False}
+    assert server.targets[-1] == "/check/?a=b"
+
+
+async def test_a_redirect_to_another_server_is_refused(server: WebhookServer, pki: Pki) -> None:
+    async with running(pki) as other:
+        elsewhere = other.on("/", {"allowed": True})["url"]
+        for location in (elsewhere, elsewhere.removeprefix("https:"), f"http://127.0.0.1:{server.port}/"):
+            assert "into the webhook's clientConfig" in await _refused(server.on("/", _redirect(location)))
+
+    assert (other.connections, len(server.targets)) == (0, 3)
+
+
+async def test_a_loop_of_redirects_ends(server: WebhookServer) -> None:
+    assert "stopped after 10 redirects" in await _refused(server.on("/", _redirect("/")))
 
 
 @pytest.mark.parametrize("url", ["https://.nobody.invalid/", f"https://{'x' * 70}.y/"])
