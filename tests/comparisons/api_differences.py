@@ -6,14 +6,9 @@ from tests.comparisons.comparison import Difference, Listed, Step
 
 LISTED = [
     Listed("a nil list or map is empty here, not null", r"^.*=(null|\[\])\n"),
-    Listed(
-        "the last page of a selection has no continue token",
-        r"^deletecollection/metadata/continue=<token>\n(?!deletecollection/metadata/remainingItemCount)",
-    ),
     Listed("CSIDrivers have this field since 1.35", r"^.*preventPodSchedulingIfMissing.*\n"),
     Listed("CSINodes have a status in 1.37", r"^.*/status=\{\}\n"),
     Listed("a TokenRequest has no UID and no managers", r"^post/metadata/(uid|managedFields).*\n"),
-    Listed("a create whose name is taken gets no warnings", r"^(create 409 .*\n)(create warning .*\n)+", r"\1"),
     Listed("upstream names a key without its prefix in a dry run", "Key: /registry/", "Key: /"),
     Listed("the same refusal in other words", r"(<value>|spec.dataSource)(?=: must match dataSourceRef)"),
     Listed("a failed rule shows its value in 1.37, not its type", r'\\"\w+\\": (?=is immutable|failed rule)'),
@@ -52,14 +47,6 @@ def has_lost_its_precondition(difference: Difference) -> bool:
     """Return whether only upstream refused a deletion, for a resourceVersion precondition that it emptied itself."""
     is_accepted = re.search(r"(?m)^delete 200 ", difference.ours)
     return bool(is_accepted) and "Precondition failed: ResourceVersion in precondition: ," in difference.real
-
-
-def has_nulled_an_emptied_map(difference: Difference) -> bool:
-    """Return whether only upstream refused an apply, for the null that it made of a map whose last key was removed."""
-    causes = re.findall(r'(?m)^apply/details/causes/\d+="(.*)"$', difference.real)
-    nulled = re.compile(r'FieldValueTypeInvalid (\S+): Invalid value: \\"null\\": \1 in body must be of type object')
-    errors = [cause for cause in causes if "some validation rules were not checked" not in cause]
-    return bool(errors) and all(map(nulled.match, errors)) and bool(re.search(r"(?m)^apply 200 ", difference.ours))
 
 
 def names_fewer_undeclared_fields(difference: Difference) -> bool:

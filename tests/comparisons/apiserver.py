@@ -25,7 +25,6 @@ from tests.comparisons.api_differences import (
     LISTED,
     has_lost_its_precondition,
     has_more_times_upstream,
-    has_nulled_an_emptied_map,
     is_empty_dry_run,
     is_newer_upstream,
     names_fewer_undeclared_fields,
@@ -140,7 +139,6 @@ class ApiComparison(Comparison):
                     restarts += 1
                     continue
                 is_refused = has_lost_its_precondition(difference) or has_pruned_its_metadata(difference)
-                is_refused |= has_nulled_an_emptied_map(difference)
                 has_other_owner = has_taken_the_devices(step, difference) or has_owned_discarded_metadata(
                     step, difference
                 )
