@@ -52,7 +52,5 @@
   request: 'clientConfig/service/name|^suspended-job: update .*/image=|metadata/uid=|^slice: create (addressType="IPv6"$|endpoints/0/addresses=\["2001)'
 - why: One of the two gives a further cause that follows from the first.
   request: 'spec/variables|spec/flexVolume=\{\}, |/image=\{\}|"lifecycle":\{\},|^small-pod: create .*config.mirror|^(windows|mirror): (resize|ephemeral)|resize .*/resizePolicy='
-- why: A request that admission refuses gets no warnings.
-  request: "^annotated-claim: update spec/resources"
 - why: The account is looked up in a cache, which does not check its name.
   request: 'spec/serviceAccountName="/'
