@@ -15,7 +15,7 @@ from minik8s.apiserver.aggregation.provider import Provider
 from minik8s.apiserver.handlers.subresources import proxy
 from minik8s.apiserver.handlers.subresources.links import Links
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.response import Response, Stream, page_not_found, text_response
+from minik8s.apiserver.response import Response, Stream, text_response
 from minik8s.apiserver.webhooks.client import CallFailed
 from minik8s.net import httpstream
 from minik8s.net.httpstream import HttpError, Location
@@ -25,6 +25,7 @@ _DISCOVERY_SECONDS = 5.0
 #: The most proxy hops allowed, since an APIService may point back to this server.
 _MAX_PROXY_HOPS = 8
 _REDIRECT = "the backend attempted to redirect this request, which is not permitted"
+_UNCLEAN_PATH = 'a path with "//", "." or ".." is not passed on to an aggregated server: send the cleaned path'
 
 
 def plain_error(code: int, why: str) -> Response:
@@ -41,7 +42,7 @@ async def proxy_request(request: Request, provider: Provider, own_names: frozens
     path = request.info.path
     segments = path.split("/")
     if "." in segments or ".." in segments or "" in segments[1:-1]:
-        return page_not_found()  # the backend might resolve it to a path other than the authorized one
+        return plain_error(404, _UNCLEAN_PATH)  # the backend might resolve it to a path other than the authorized one
     if request.header(b"x-forwarded-for").count(",") >= _MAX_PROXY_HOPS:
         return plain_error(508, "the request came through too many proxies")
     if not provider.available:

@@ -130,6 +130,7 @@ async def test_ambiguous_paths_are_not_proxied(api: Api, server: ApiServer, samp
         lines = f"GET {sample.root}/{path} HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {TOKEN}\r\nConnection: close\r\n\r\n"
         writer.write(lines.encode())
         assert b" 404 " in await reader.readline(), path
+        assert b"send the cleaned path" in await reader.read(), path
         writer.close()
     assert {path for path in sample.asked if path not in before} <= {"/openapi/v3"}
 
