@@ -14,6 +14,7 @@ import orjson
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.apply import FieldManager
+from minik8s.apimachinery.apply.fieldmanager import Converter as OwnerConversion
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.cacher import Cacher, Entry
@@ -30,6 +31,8 @@ from minik8s.apiserver.timeslice import sliced
 Allocate = Callable[[Object, Object | None], Awaitable[ExtraKeys]]
 # Returns the store keys of the addresses and ports that an object gives back when it is deleted.
 Release = Callable[[Object], list[str]]
+#: Computes an object with a field manager. It must be pure, because it may be interrupted and called again.
+FieldOperation = Callable[[FieldManager], Object]
 
 
 class Endpoint:
@@ -59,6 +62,12 @@ class Endpoint:
         self.warnings: Callable[[Object], list[str]] = strategy.warnings  # returns the warnings for a new object
         self.convert: Callable[[Object], Awaitable[Object]] | None = None  # to this version, by conversion webhook
         self.read_back: Callable[[Object], Awaitable[Object]] | None = None  # to the storage version and back
+        self.convert_for_owners: OwnerConversion | None = None  # a custom resource, to the version of a manager
+        self.run_field_operation: Callable[[FieldOperation, FieldManager], Awaitable[Object]] = sliced
+        """Calls an operation with a field manager. For a kind with a conversion webhook, it also asks that."""
+        self.needs_conversion: Callable[[], bool] = lambda: False
+        """Returns whether a webhook has converted some of the cached objects. It may answer otherwise by now, or fail,
+        so a request for the latest state must read the store."""
         self.allocate: Allocate | None = None
         self.release: Release | None = None
         self._fields: dict[str, FieldManager] = {}
@@ -91,7 +100,9 @@ class Endpoint:
     def fields(self, subresource: str = "") -> FieldManager:
         """Return the field manager for writes to this resource or one of its subresources."""
         if subresource not in self._fields:
-            self._fields[subresource] = field_manager(self.resource, self.strategy, subresource)
+            self._fields[subresource] = field_manager(
+                self.resource, self.strategy, subresource, self.convert_for_owners
+            )
         return self._fields[subresource]
 
     def with_managed_fields(self, live: Object | None, new: Object, manager: str, subresource: str = "") -> Object:
@@ -108,12 +119,22 @@ class Endpoint:
             metadata["managedFields"] = owners
         return {**new, "metadata": metadata}
 
+    def update_fields(self, live: Object | None, new: Object, manager: str, subresource: str = "") -> Awaitable[Object]:
+        """Like ``with_managed_fields``, but in time slices, and also for a kind with a conversion webhook."""
+        if self.convert is None:
+            return sliced(self.with_managed_fields, live, new, manager, subresource)
+        return self.run_field_operation(lambda fields: fields.update(live, new, manager), self.fields(subresource))
+
     def encode(self, obj: Object) -> bytes:
         """Encode an object for the store."""
         return self.codec.encode_for_write(obj)
 
     def not_found(self, name: str) -> errors.StatusError:
         return errors.not_found(self.resource, name)
+
+    def cached(self, key: str) -> Entry | None:
+        """Return the cache entry from which a write may start, or None if it must read the store."""
+        return None if self.cacher.is_incomplete or self.needs_conversion() else self.cache.get(key)
 
     async def read_from_store(self, key: str) -> tuple[Object, int] | None:
         """Read an object and its revision from the store, bypassing the cache; return None if it does not exist."""

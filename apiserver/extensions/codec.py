@@ -6,6 +6,7 @@ prunes unknown fields and adds defaults. ``ServedCodec`` then prunes by the vers
 """
 
 import re
+from collections.abc import Collection
 
 import orjson
 
@@ -23,10 +24,14 @@ _LARGE_VALUE_BYTES = 128 * 1024
 _WHOLE_FLOAT = re.compile(rb"\.0[,\]}]")
 
 
-def _load(value: bytes) -> Object:
+def load(value: bytes) -> Object:
     """Parse a stored value. As upstream, ``3.0`` is served as ``3``."""
     obj: Object = orjson.loads(value)
     return jsonvalue.with_integers(obj) if _WHOLE_FLOAT.search(value) else obj
+
+
+def _header(kind: str, api_version: str) -> bytes:
+    return b'{"kind":"%s","apiVersion":"%s",' % (kind.encode(), api_version.encode())
 
 
 class CustomCodec(Codec):
@@ -34,19 +39,58 @@ class CustomCodec(Codec):
 
     ``versions`` holds every version that objects may be stored in, by API version. With ``mixed``, such an object keeps
     the fields that the storage version lacks, so every endpoint needs a ``ServedCodec`` that prunes.
+
+    A value in any other version is read like one in the storage version, so that its CRD can still be deleted.
+    From the revision ``strict_since`` on, ``in_removed_versions`` notes that version by the object's cache key and
+    revision, for ``conversion.removed``. ``unlisted_versions`` are all versions that were read although ``listed``,
+    the API versions of the CRD's ``status.storedVersions``, lacks them.
     """
 
-    __slots__ = ("_mixed", "_storage", "_versions")
+    __slots__ = (
+        "_headers",
+        "_mixed",
+        "_storage",
+        "_strict_since",
+        "_versions",
+        "in_removed_versions",
+        "unlisted_versions",
+    )
 
     def __init__(
-        self, resource: Resource, storage: Version, versions: dict[str, Version], *, mixed: bool = False
+        self,
+        resource: Resource,
+        storage: Version,
+        versions: dict[str, Version],
+        *,
+        mixed: bool = False,
+        listed: Collection[str] = (),
+        strict_since: int = 0,
     ) -> None:
         super().__init__(resource)
         self._mixed = mixed
         self._storage = storage
         self._versions = versions
+        self._strict_since = strict_since
+        self._headers = tuple(
+            _header(self.kind, api_version) for api_version in {storage.api_version, *listed} & set(versions)
+        )
+        self.unlisted_versions: set[str] = set()
+        self.in_removed_versions: dict[tuple[str, int], str] = {}
+
+    def removed_version(self, value: bytes, revision: int) -> str | None:
+        """Return the API version of a stored value if the CRD no longer has it."""
+        if value.startswith(self._headers):
+            return None
+        api_version: str = orjson.loads(value).get("apiVersion", self.api_version)
+        if not _header(self.kind, api_version).startswith(self._headers):  # another server orders fields otherwise
+            self.unlisted_versions.add(api_version)
+        return None if api_version in self._versions or revision < self._strict_since else api_version
 
     def body(self, value: bytes, revision: int) -> bytes:
+        if (api_version := self.removed_version(value, revision)) is not None:
+            metadata = orjson.loads(value)["metadata"]
+            key = "/".join(filter(None, (metadata.get("namespace"), metadata["name"])))
+            self.in_removed_versions[key, revision] = api_version
         is_large = len(value) >= _LARGE_VALUE_BYTES
         normalized = self._normalize_value_cached(value) if is_large else self._normalize_value(value)
         return super().body(normalized, revision)
@@ -65,15 +109,9 @@ class CustomCodec(Codec):
         return value
 
     def decode(self, value: bytes, revision: int) -> Object:
-        obj = self.normalize(_load(value))
+        obj = self.normalize(load(value))
         obj["metadata"]["resourceVersion"] = str(revision)
         return obj
-
-    def reread(self, body: bytes) -> bytes:
-        """Normalize a cached body again, after the schema changed."""
-        obj = self.decode_body(body)
-        revision = int(obj["metadata"]["resourceVersion"])
-        return super().body(self.encode(self.normalize(obj)), revision)
 
     def normalize(self, obj: Object, *, for_write: bool = False) -> Object:
         """Prune and default an object in place, by its own version's schema. Return it in the storage version."""
@@ -94,7 +132,7 @@ class CustomCodec(Codec):
         return {"kind": kind, "apiVersion": self.api_version, "metadata": metadata, **obj}
 
     def _normalize_value(self, value: bytes) -> bytes:
-        return self.encode(self.normalize(_load(value)))
+        return self.encode(self.normalize(load(value)))
 
     @expiring_cache(4)
     def _normalize_value_cached(self, value: bytes) -> bytes:
@@ -113,7 +151,7 @@ class ServedCodec(Codec):
     def __init__(self, resource: Resource, stored: CustomCodec, version: Version, *, differs: bool) -> None:
         super().__init__(resource)
         self.api_version = resource.api_version
-        self.header = b'{"kind":"%s","apiVersion":"%s",' % (self.kind.encode(), self.api_version.encode())
+        self.header = _header(self.kind, self.api_version)
         self._stored = stored
         self._version = version
         self.differs = differs

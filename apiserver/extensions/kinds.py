@@ -8,7 +8,7 @@ that reads an established CRD from this server can use the kind here. Upstream: 
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 from typing import Any, cast
 
@@ -16,12 +16,19 @@ from minik8s.apimachinery import meta, resources
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.cacher import Change, ResourceCache, additions
+from minik8s.apiserver.cacher import Cacher, Change, ResourceCache, additions
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.extensions.codec import CustomCodec, ServedCodec
 from minik8s.apiserver.extensions.controller import CRDController
 from minik8s.apiserver.extensions.conversion.converted import Convert, ConvertedCacher, ConvertingStore, RawCodec
+from minik8s.apiserver.extensions.conversion.owners import OwnerConverter
+from minik8s.apiserver.extensions.conversion.removed import (
+    CheckedCacher,
+    CheckedStore,
+    read_strict_since,
+    removed_version_error,
+)
 from minik8s.apiserver.extensions.conversion.webhook import WebhookConverter
 from minik8s.apiserver.extensions.create_gate import CreateGate
 from minik8s.apiserver.extensions.reread import forget_attributes, hold_reads, reread
@@ -42,10 +49,11 @@ _RETRY_SECONDS = 0.5
 class Kind:
     """A parsed CRD: its names, its versions, and in ``rows`` one API ``Resource`` for each version.
 
-    Two instances with equal ``state`` define the same resources.
+    Two instances with equal ``state`` define the same resources. ``unlisted`` are API versions in which objects were
+    found although ``status.storedVersions`` lacks them, as after an incomplete migration.
     """
 
-    def __init__(self, crd: Object, body: bytes) -> None:
+    def __init__(self, crd: Object, body: bytes, unlisted: Collection[str] = ()) -> None:
         spec = crd["spec"]
         accepted_names = (crd.get("status") or {}).get("acceptedNames") or {}
         group = spec["group"]
@@ -73,7 +81,8 @@ class Kind:
             v["name"] for v in versions if not jsonvalue.equal(v.get("schema"), versions[storage_index].get("schema"))
         }
         # Objects may still be stored in a version whose schema is not the storage version's.
-        self.has_mixed_versions = not self.differing.isdisjoint((crd.get("status") or {}).get("storedVersions") or ())
+        self._listed = [f"{group}/{name}" for name in (crd.get("status") or {}).get("storedVersions") or ()]
+        self.has_mixed_versions = any(f"{group}/{name}" in (*self._listed, *unlisted) for name in self.differing)
         self.content = (self.uid, self.generation, self.accepted, repr(accepted_names), self.has_mixed_versions)
         self.state = (*self.content, self.terminating)
 
@@ -99,11 +108,22 @@ class Kind:
             definition=version,
         )
 
-    def codec(self) -> CustomCodec | RawCodec:
+    def codec(self, strict_since: int) -> CustomCodec | RawCodec:
         if self.webhook is not None:
             return RawCodec(self.stored_row)
         versions = {version.api_version: version for version in self.versions}
-        return CustomCodec(self.stored_row, self.storage, versions, mixed=self.has_mixed_versions)
+        return CustomCodec(
+            self.stored_row,
+            self.storage,
+            versions,
+            mixed=self.has_mixed_versions,
+            listed=self._listed,
+            strict_since=strict_since,
+        )
+
+    def owner_converter(self, strict_since: int) -> OwnerConverter:
+        alike = [v.api_version for v in self.versions if self.webhook is None and v.name not in self.differing]
+        return OwnerConverter(self.versions, alike, strict_since)
 
 
 class _ServingInfo:
@@ -120,6 +140,11 @@ class _ServingInfo:
         self.converted: dict[str, ConvertedCacher] = {}
         self.rereading: asyncio.Task[None] | None = None
         """The task that last applied a changed schema to the cached objects."""
+
+    @property
+    def unlisted_versions(self) -> set[str]:
+        codec = self.cache.codec
+        return codec.unlisted_versions if isinstance(codec, CustomCodec) else set()
 
     def close(self) -> None:
         """End the watches of converted versions. If the CRD is terminating, they first get the pending changes."""
@@ -140,6 +165,9 @@ class CustomKinds:
         self._loading: dict[str, asyncio.Task[None]] = {}
         self._rereading: set[asyncio.Task[None]] = set()
         self._client: Any = None
+        self._strict_since = 0
+        """The revision from which objects must be in a version of their CRD. It is read before the first kind loads."""
+        self._reading_strict_since = asyncio.Lock()
         self.controller = CRDController(context, self)
 
     def changed(self, change: Change | None) -> None:
@@ -183,7 +211,8 @@ class CustomKinds:
         """Start, update or stop serving the named CRD, to match its state in the watch cache."""
         entry = self._definitions.cache.get(name)
         served = self._served.get(name)
-        kind = None if entry is None else Kind(self._definitions.decode_entry(entry), entry.body)
+        unlisted = served.unlisted_versions if served is not None else ()
+        kind = None if entry is None else Kind(self._definitions.decode_entry(entry), entry.body, unlisted)
         if kind is None:
             self.names.pop(name, None)
         else:
@@ -219,8 +248,11 @@ class CustomKinds:
         self._sync(name)
 
     async def _read(self, kind: Kind) -> ResourceCache | None:
+        cacher = self._context.cacher
         try:
-            return await additions.add(self._context.cacher, kind.stored_row, _field_extractor([]), kind.codec())
+            async with self._reading_strict_since:
+                self._strict_since = self._strict_since or await read_strict_since(cacher)
+            return await additions.add(cacher, kind.stored_row, _field_extractor([]), kind.codec(self._strict_since))
         except StatusError as error:
             log.warning("cannot load the custom resources of %s yet: %s", kind.stored_row.group_resource, error.message)
             return None
@@ -228,7 +260,9 @@ class CustomKinds:
     def _update(self, served: _ServingInfo, kind: Kind) -> None:
         """Serve a changed CRD, and apply a changed schema to the cached objects."""
         if kind.generation != served.kind.generation or kind.has_mixed_versions != served.kind.has_mixed_versions:
-            codec = kind.codec()
+            codec = kind.codec(self._strict_since)
+            if isinstance(codec, CustomCodec):
+                codec.unlisted_versions |= served.unlisted_versions
             served.cache.codec = codec
             if kind.differing or served.kind.differing:
                 served.cache.close_watchers()  # they prune by the old schemas; clients resume
@@ -238,8 +272,13 @@ class CustomKinds:
                 task = asyncio.create_task(rereading, name=f"reread {served.cache.prefix}")
                 served.rereading = task
                 self._rereading.add(task)
-                task.add_done_callback(self._rereading.discard)
+                task.add_done_callback(partial(self._reread_done, served))
         self._install(served, kind)
+
+    def _reread_done(self, served: _ServingInfo, task: asyncio.Task[None]) -> None:
+        self._rereading.discard(task)
+        if served.unlisted_versions and not task.cancelled():  # objects in those may have fields of their own
+            self._sync(served.kind.stored_row.group_resource)
 
     def _install(self, served: _ServingInfo, kind: Kind) -> None:
         """Register an API resource and an ``Endpoint`` for each served version of a CRD, replacing those registered for
@@ -276,6 +315,9 @@ class CustomKinds:
         if isinstance(stored, RawCodec):
             return self._converting_endpoint(row, version, strategy, served, stored)
         assert isinstance(stored, CustomCodec), "the cache of a custom kind"
+        if strategy.is_redefined or stored.in_removed_versions:  # the latter: objects that outlived an earlier CRD
+            cacher = cast(Cacher, CheckedCacher(cacher, served.cache, stored))
+            store = cast(Store, CheckedStore(store, stored))
         differs = served.kind.has_mixed_versions or version.name in served.kind.differing
         if version is served.kind.storage and not differs:
             endpoint = Endpoint(row, strategy, cacher, store)
@@ -284,6 +326,7 @@ class CustomKinds:
             endpoint = Endpoint(row, strategy, cacher, store, _IdentityConverter() if differs else None, codec)
         read_back = partial(_round_trip, endpoint.codec) if differs else partial(_defaulted, strategy)
         endpoint.read_back = lambda obj: sliced(read_back, obj)
+        endpoint.convert_for_owners = served.kind.owner_converter(self._strict_since).convert
         if served.rereading is not None and not served.rereading.done():
             hold_reads(endpoint, served.rereading)
         return endpoint
@@ -294,7 +337,8 @@ class CustomKinds:
         """Build an endpoint whose cache and store convert to its version through the CRD's webhook."""
         if self._client is None:
             self._client = WebhookClient(self._context)
-        convert = _with_schemas(WebhookConverter(self._client, served.kind.webhook or {}).convert, served.kind)
+        webhook = WebhookConverter(self._client, served.kind.webhook or {}).convert
+        convert = _with_schemas(webhook, served.kind, self._strict_since)
         cacher = served.converted.get(version.name)
         if cacher is None:
             fields = strategy.selectable_fields
@@ -305,6 +349,8 @@ class CustomKinds:
         endpoint = Endpoint(row, strategy, cacher, store)
         endpoint.convert = store.in_own_version
         endpoint.read_back = store.read_back
+        endpoint.needs_conversion = cacher.needs_conversion
+        endpoint.run_field_operation = partial(served.kind.owner_converter(self._strict_since).with_webhook, webhook)
         return endpoint
 
     def _withdraw(self, name: str, served: _ServingInfo) -> None:
@@ -334,13 +380,17 @@ def _conversion_mode_changed(new: Kind, old: Kind) -> bool:
     return (new.webhook is None) is not (old.webhook is None)
 
 
-def _with_schemas(convert: Convert, kind: Kind) -> Convert:
+def _with_schemas(convert: Convert, kind: Kind, strict_since: int) -> Convert:
     """Wrap a conversion as upstream does: default and prune by an object's own version, then prune by the new."""
     versions = {version.api_version: version for version in kind.versions}
 
     def read(obj: Object) -> Object:
         version = versions.get(obj["apiVersion"])
-        return obj if version is None else version.read(dict(obj))
+        if version is not None:
+            return version.read(dict(obj))
+        if int(obj["metadata"]["resourceVersion"]) >= strict_since:
+            raise removed_version_error(obj["apiVersion"])
+        return obj  # stored by <= 0.7.0: the webhook may still know its version
 
     async def converted(objects: list[Object], api_version: str) -> list[Object]:
         results = await convert([read(obj) for obj in objects], api_version)

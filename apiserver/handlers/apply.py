@@ -4,9 +4,11 @@ The configuration is merged as it was sent; only the merged object is decoded, d
 """
 
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from minik8s.apimachinery import errors
+from minik8s.apimachinery.apply import FieldManager
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_json, parse_yaml
@@ -49,10 +51,11 @@ async def apply(
     key = endpoint.key(info.namespace, info.name)
     warning_count = len(request.warnings)
     admission = UpdateAdmission(request, endpoint, chain, prepare, options, applied=True)
+    fields = endpoint.fields(info.subresource)
 
     async def modify(current: Object) -> Object:
         del request.warnings[warning_count:]  # from an attempt that lost a race
-        new = await sliced(_merge, request, endpoint, current, config, options)
+        new = await endpoint.run_field_operation(partial(_merge, request, endpoint, current, config, options), fields)
         return await admission.admit(new, current)
 
     for attempt in range(_ATTEMPTS):
@@ -72,7 +75,7 @@ async def apply(
             if check_create is None:
                 raise
 
-        new = await sliced(_merge, request, endpoint, None, config, options)
+        new = await endpoint.run_field_operation(partial(_merge, request, endpoint, None, config, options), fields)
         if uid := new["metadata"].get("uid"):
             why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
             raise errors.conflict(endpoint.resource, info.name, why)
@@ -119,9 +122,10 @@ def _parse(body: bytes) -> tuple[Any, list[str]]:
     return parse_yaml(body)
 
 
-def _merge(request: Request, endpoint: Endpoint, live: Object | None, config: Object, options: Options) -> Object:
+def _merge(
+    request: Request, endpoint: Endpoint, live: Object | None, config: Object, options: Options, fields: FieldManager
+) -> Object:
     """Merge the configuration into the live object. The result has ``managedFields`` and is in the storage version."""
-    fields = endpoint.fields(request.info.subresource)
     if live is not None:
         live = copy_of(endpoint.to_served(live))  # the merged object shares parts with it
     merged = fields.apply(live, config, options.manager, force=options.force)

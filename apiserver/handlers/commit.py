@@ -109,7 +109,7 @@ async def update(
     loses its last finalizer is deleted instead. With ``shed``, an object that is too large is retried without
     ``managedFields``. A cached object older than ``min_revision`` is known to be stale, and is not tried.
     """
-    entry = None if dry_run else endpoint.cache.get(key)  # no swap would show a dry run that the cache is stale
+    entry = None if dry_run else endpoint.cached(key)  # no swap would show a dry run that the cache is stale
     if entry is not None and entry.revision < min_revision:
         entry = None
     if entry is not None:

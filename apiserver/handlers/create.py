@@ -54,7 +54,7 @@ async def create_object(
     await sliced(strategy.default, obj)
     dedup_owner_references(request, obj)
     if not applied:
-        obj = await sliced(endpoint.with_managed_fields, None, obj, options.manager)
+        obj = await endpoint.update_fields(None, obj, options.manager)
     sent_name = obj["metadata"].get("name") or ""
     namespace = sent_name if endpoint.resource.storage_prefix == "namespaces" else info.namespace
     attributes = Attributes(
@@ -102,7 +102,7 @@ async def create_object(
 
 
 async def prune_computed(attributes: Attributes, *, applied: bool) -> None:
-    """Prune an admitted custom resource if an apply or a mutation has computed it. A request's body is pruned already."""
+    """Prune an admitted custom resource that an apply or a mutation has computed. A request's body is pruned."""
     is_computed = applied or attributes.needs_reinvocation
     if is_computed and attributes.obj is not None and attributes.resource.definition is not None:
         await sliced(unstructured.prune, attributes.obj, attributes.resource)

@@ -249,7 +249,7 @@ class _Deletion:
     async def plan(self) -> _Plan:
         """Run preconditions and admission on the cached object, or on the stored one if they refuse a stale one."""
         endpoint = self._endpoint
-        entry = endpoint.cache.get(self._key)
+        entry = endpoint.cached(self._key)
         if entry is None:
             return await self._plan(await endpoint.read_from_store(self._key))
         try:

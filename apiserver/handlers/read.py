@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.cacher import Cacher, Entry
+from minik8s.apiserver.cacher import Entry
 from minik8s.apiserver.cacher.cacher import too_large_resource_version
 from minik8s.apiserver.cacher.scan import Query, ensure_indexes, scan
 from minik8s.apiserver.encoding.negotiation import Form, negotiate
@@ -57,7 +57,7 @@ async def get_entry(request: Request, endpoint: Endpoint, options: GetOptions) -
         raise errors.bad_request("the export parameter, deprecated since v1.14, is no longer supported")
     version = parse_resource_version(options.resource_version)
     key = endpoint.key(info.namespace, info.name)
-    if await _await_cache(endpoint.cacher, version) and not is_superseded(endpoint):
+    if await _await_cache(endpoint, version) and not is_superseded(endpoint):
         entry = endpoint.cache.get(key)
     else:
         stored = await endpoint.store.get(endpoint.storage_key(key))
@@ -76,10 +76,11 @@ def is_superseded(endpoint: Endpoint) -> bool:
     return row.definition is not None and lookup(row.group, row.version, row.plural) is not row
 
 
-async def _await_cache(cacher: Cacher, version: int | None) -> bool:
-    """Wait until the cache has reached ``version`` (None: the latest). Return False if the store must answer instead,
-    because a conversion webhook fails for some object.
+async def _await_cache(endpoint: Endpoint, version: int | None) -> bool:
+    """Wait until the cache has reached ``version`` (None: the latest). Return False if the store must answer instead:
+    some object cannot be converted, or the latest state depends on what a conversion webhook answers now.
     """
+    cacher = endpoint.cacher
     if cacher.is_incomplete:
         return False
     try:
@@ -87,7 +88,7 @@ async def _await_cache(cacher: Cacher, version: int | None) -> bool:
     except StatusError:
         if not cacher.is_incomplete:
             raise
-    return not cacher.is_incomplete
+    return not (cacher.is_incomplete or (version is None and endpoint.needs_conversion()))
 
 
 def protobuf_form(endpoint: Endpoint, form: Form) -> "ProtobufForm":
@@ -140,7 +141,7 @@ async def listing(request: Request, endpoint: Endpoint, selection: Selection) ->
     version = parse_resource_version(options.resource_version, "invalid resource version: ")
     if version and (match == "Exact" or (not match and limit and not _is_one_key(selection))):
         return await _historical(endpoint, selection, version, limit)
-    if not await _await_cache(cacher, version):
+    if not await _await_cache(endpoint, version):
         return await _from_store(endpoint, selection, 0, "", limit)
     if version == 0 and endpoint.resource.storage_prefix != "events":
         limit = 0  # upstream's watch cache, which Events do not have, ignores the limit here
@@ -216,10 +217,10 @@ async def _pages(endpoint: Endpoint, selection: Selection, revision: int, start:
     and 504 if it is in the future.
     """
     cacher = endpoint.cacher
-    if revision > cacher.revision and await _await_cache(cacher, None) and revision > cacher.revision:
+    if revision > cacher.revision and await _await_cache(endpoint, None) and revision > cacher.revision:
         raise too_large_resource_version(revision, cacher.revision)
     if not revision:
-        if not await _await_cache(cacher, None):
+        if not await _await_cache(endpoint, None):
             return await _from_store(endpoint, selection, 0, start, limit)
         revision = cacher.revision
     elif revision <= cacher.revision:
@@ -227,7 +228,8 @@ async def _pages(endpoint: Endpoint, selection: Selection, revision: int, start:
         await endpoint.store.range(endpoint.cache.prefix + "\0", revision=revision, limit=1)
     # The history of a cache that has not been loaded starts at 0.
     in_cache = endpoint.cache.history.start > 0 and revision <= cacher.revision
-    cached = await _from_cache(endpoint, selection, revision, start, limit) if in_cache else None
+    use_cache = in_cache and not (cacher.is_incomplete or endpoint.needs_conversion())
+    cached = await _from_cache(endpoint, selection, revision, start, limit) if use_cache else None
     return cached or await _from_store(endpoint, selection, revision, start, limit)
 
 

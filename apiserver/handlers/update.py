@@ -125,7 +125,7 @@ class UpdateAdmission:
             endpoint.strategy.keep_stored_defaults(new, current)
         await sliced(endpoint.strategy.default, new)
         if not self._applied:
-            new = await sliced(endpoint.with_managed_fields, current, new, self._options.manager, subresource)
+            new = await endpoint.update_fields(current, new, self._options.manager, subresource)
         self._attributes = update_attributes(request, endpoint, new, current, self._options)
         await self._chain.admit(self._attributes)
         dedup_owner_references(request, new, admitted=True)

@@ -2,7 +2,11 @@
 
 Clients cannot own fields that an endpoint resets (upstream's ``GetResetFields``): by default status on the main
 resource, and spec on ``/status``. The tables here list the exceptions.
+
+Each manager's fields are in the API version of its last write, so a write is compared in all those versions.
 """
+
+from typing import TYPE_CHECKING, cast
 
 from minik8s.apimachinery.apply import FieldManager, fields
 from minik8s.apimachinery.apply.fieldmanager import Converter
@@ -11,6 +15,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource, served
 from minik8s.apimachinery.schema import Schema, schema_for
 from minik8s.apiserver.registry import CONVERSIONS, Strategy
+
+if TYPE_CHECKING:
+    from minik8s.apiserver.extensions.version import Version
 
 _NOT_WRITTEN: dict[tuple[str, str], FieldSet] = {
     ("APIService", "status"): fields("spec", "metadata"),
@@ -33,8 +40,13 @@ _WRITTEN: dict[tuple[str, str], FieldSet] = {
 }
 
 
-def field_manager(resource: Resource, strategy: Strategy, subresource: str = "") -> FieldManager:
-    """Build the field manager of a resource or subresource. ``Endpoint.fields`` caches it."""
+def field_manager(
+    resource: Resource, strategy: Strategy, subresource: str = "", convert: Converter | None = None
+) -> FieldManager:
+    """Build the field manager of a resource or subresource. ``Endpoint.fields`` caches it.
+
+    ``convert`` is a custom kind's converter.
+    """
     is_custom = resource.definition is not None
     key = ("" if is_custom else resource.kind, subresource)
     not_written = _NOT_WRITTEN.get(key)
@@ -42,16 +54,22 @@ def field_manager(resource: Resource, strategy: Strategy, subresource: str = "")
         status = fields("spec", "metadata") if is_custom else fields("spec")
         defaults = {"status": status, "": fields("status") if strategy.has_status else {}}
         not_written = defaults.get(subresource, {})
-    versions = _managed_versions(strategy)
+    if is_custom:
+        reset_in = _custom_versions_with_reset(strategy, subresource)
+    else:
+        # Upstream does not know core Events in events.k8s.io, or the reverse.
+        versions = {name: other for name, other in served_versions(resource).items() if other.group == resource.group}
+        convert = _converter(versions) if len(versions) > 1 else None
+        reset_in = list(versions)
     return FieldManager(
         schema_for(resource),
         resource.group,
         resource.version,
         resource.kind,
         subresource=subresource,
-        reset=dict.fromkeys(versions, not_written),
+        reset=dict.fromkeys(reset_in, not_written),
         only=_WRITTEN.get(key),
-        convert=_converter(versions) if len(versions) > 1 else None,
+        convert=convert,
         is_redefined=strategy.is_redefined,
     )
 
@@ -61,14 +79,18 @@ def served_versions(resource: Resource) -> dict[str, Resource]:
     return {other.api_version: other for other in served() if other.storage_prefix == resource.storage_prefix}
 
 
-def _managed_versions(strategy: Strategy) -> dict[str, Resource]:
-    """Return the API versions whose managers survive a write to the strategy's resource.
+def _custom_versions_with_reset(strategy: Strategy, subresource: str) -> list[str]:
+    """Return the API versions whose managers keep the fields that a write to a custom resource discards.
 
-    Upstream knows every version in a CRD, served or not. It does not know core Events in events.k8s.io, or the reverse.
+    As upstream, managers in any other version lose them, or conflict.
     """
-    resource = strategy.resource
-    versions = strategy.defined_versions or served_versions(resource).values()
-    return {version.api_version: version for version in versions if version.group == resource.group}
+    names = [strategy.resource.api_version]
+    if subresource == "status":
+        for row in strategy.defined_versions:
+            facts = cast("Version", row.definition).facts
+            if "status" in row.subresources and (facts["served"] or facts["storage"]):
+                names.append(row.api_version)
+    return names
 
 
 def _converter(versions: dict[str, Resource]) -> Converter:
@@ -78,6 +100,7 @@ def _converter(versions: dict[str, Resource]) -> Converter:
         if source is None or target is None:
             return None
         if source is not target:
+            obj = {"metadata": {}, **obj}  # pruning may have removed it
             obj = CONVERSIONS[source].to_stored(obj) if source in CONVERSIONS else obj
             obj = CONVERSIONS[target].to_served(obj) if target in CONVERSIONS else obj
         return {**obj, "apiVersion": api_version}, schema_for(target)

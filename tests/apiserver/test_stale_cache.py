@@ -20,7 +20,7 @@ def endpoint(cached, stored):
     return SimpleNamespace(
         resource=strategy_of(cached).resource,
         strategy=strategy_of(cached),
-        cache={"default/p": SimpleNamespace(revision=1)},
+        cached={"default/p": SimpleNamespace(revision=1)}.get,
         decode_entry=lambda entry: copy.deepcopy(cached),
         read_from_store=AsyncMock(return_value=stored and (stored, 2)),
         store=SimpleNamespace(replace=AsyncMock(return_value=3)),

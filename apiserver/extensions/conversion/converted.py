@@ -2,7 +2,11 @@
 
 The cache follows the cache of stored objects and converts each change once, in order, for all readers and watchers
 of its version. It starts with the first request for that version. A read waits until everything that it must see is
-converted. While that fails, gets and lists read the store, so that they fail only for the objects that they ask for.
+converted. If that fails, the watches end, and gets and lists read the store, so that they fail only for the objects
+that they ask for.
+
+The webhook may be upgraded or go down at any time. So while the cache holds objects that it has converted, only watches
+and reads with a resourceVersion use it.
 """
 
 import asyncio
@@ -19,12 +23,12 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.cacher import Cacher, Change, Entry, ResourceCache, Watcher
 from minik8s.apiserver.cacher.backfill import Backfill
+from minik8s.apiserver.extensions.codec import load
 from minik8s.apiserver.storage import Codec, KeyValue, Page, RevisionConflict, Store
 
 log = logging.getLogger(__name__)
 Convert = Callable[[list[Object], str], Awaitable[list[Object]]]
 Read = Callable[[Object], Object]
-_RETRY_SECONDS = 1.0
 #: The most changes that wait for a reader. After that, the next reader converts all objects again.
 _MAX_UNREAD = 1000
 
@@ -42,7 +46,7 @@ class RawCodec(Codec):
         return orjson.dumps({"kind": self.kind, "apiVersion": obj["apiVersion"], "metadata": metadata, **rest})
 
     def body(self, value: bytes, revision: int) -> bytes:
-        obj = orjson.loads(value)
+        obj = load(value)
         del obj["kind"]
         metadata = {"resourceVersion": str(revision), **obj.pop("metadata")}
         return orjson.dumps({"metadata": metadata, **obj})[1:]
@@ -117,6 +121,7 @@ class ConvertedCacher(Cacher):
         self.target = _Target(replace(row, storage_version=""), fields)
         self.target.on_watch = self._start_dispatch
         self._changes: deque[Change] = deque()
+        self._converted_keys: set[str] = set()  # of the objects that are stored in another version
         self._resets = 0
         self._draining = False
         self._stale = False
@@ -128,6 +133,10 @@ class ConvertedCacher(Cacher):
 
     def cache(self, resource: Resource) -> ResourceCache:
         return self.target
+
+    def needs_conversion(self) -> bool:
+        """Return whether some cached object is stored in another version."""
+        return bool(self._converted_keys)
 
     @property
     def revision(self) -> int:
@@ -164,28 +173,29 @@ class ConvertedCacher(Cacher):
     def _changed(self, change: Change | None) -> None:
         has_no_readers = not self.target.watchers and not self._lock.locked()
         if change is None or (has_no_readers and len(self._changes) >= _MAX_UNREAD):
-            self._stale = True
-            self._resets += 1
-            self._changes.clear()
+            self._reset()
         else:
             self._changes.append(change)
         self._start_dispatch()
+
+    def _reset(self) -> None:
+        """Make the next reader convert all objects again."""
+        self._stale = True
+        self._resets += 1
+        self._changes.clear()
 
     def _start_dispatch(self) -> None:
         if self._task is None and self.target.watchers:
             self._task = asyncio.create_task(self._dispatch_pending(), name=f"conversion to {self._api_version}")
 
     async def _dispatch_pending(self) -> None:
-        """Convert and deliver pending changes to watchers until none remain."""
+        """Convert and deliver pending changes to watchers until none remain. End the watches if that fails."""
         try:
             while self._stale or self._changes:
-                try:
-                    await self._catch_up()
-                except StatusError as error:
-                    log.warning("%s", error.message)
-                    if self._draining:
-                        break
-                    await asyncio.sleep(_RETRY_SECONDS)
+                await self._catch_up()
+        except StatusError as error:
+            log.warning("%s", error.message)
+            self.target.close_watchers()
         finally:
             self._task = None
             if self._draining:
@@ -204,6 +214,7 @@ class ConvertedCacher(Cacher):
                     await (self._load() if self._stale else self._apply_pending())
                 except StatusError:
                     self.is_incomplete = True
+                    self._reset()  # the webhook may never accept a pending change, or answer otherwise once repaired
                     raise
             self.is_incomplete = False
 
@@ -213,8 +224,9 @@ class ConvertedCacher(Cacher):
         revision = self._cacher.revision
         resets = self._resets
         self._changes.clear()  # the entries include them
-        objects = await self._to_target_version([self._source.codec.decode_body(entry.body) for entry in entries])
+        objects, converted = await self._convert_entries(entries)
         if self._resets == resets:
+            self._converted_keys = {entry.key for entry in converted}
             encode = self.target.codec.encode
             items = [(e.key, encode(obj), e.revision) for e, obj in zip(entries, objects, strict=True)]
             self.target.load(items, revision)
@@ -227,16 +239,28 @@ class ConvertedCacher(Cacher):
         changes = list(self._changes)
         revision = self._cacher.revision
         entries = [change.entry for change in changes if change.entry is not None]
-        objects = iter(await self._to_target_version([self._source.codec.decode_body(entry.body) for entry in entries]))
+        results, converted = await self._convert_entries(entries)
         if self._stale:
             return
+        objects = iter(results)
         for change in changes:
             self._changes.popleft()
+            if change.entry in converted:
+                self._converted_keys.add(change.key)
+            else:
+                self._converted_keys.discard(change.key)
             if change.entry is None:
                 self.target.remove(change.key, change.revision)
             else:
                 self.target.put(change.key, self.target.codec.encode(next(objects)), change.revision)
         self._converted_until = revision
+
+    async def _convert_entries(self, entries: list[Entry]) -> tuple[list[Object], set[Entry]]:
+        """Return the entries' objects in the target version, and the entries that are in another one."""
+        stored = [self._source.codec.decode_body(entry.body) for entry in entries]
+        pairs = zip(entries, stored, strict=True)
+        converted = {entry for entry, obj in pairs if obj["apiVersion"] != self._api_version}
+        return await self._to_target_version(stored), converted
 
     async def _to_target_version(self, objects: list[Object]) -> list[Object]:
         return [self._read(obj) for obj in await self._convert(objects, self._api_version)]
@@ -306,7 +330,10 @@ class ConvertingStore(Store):
         return self._raw.encode(obj)
 
     async def _to_served(self, items: list[KeyValue]) -> list[KeyValue]:
-        objects = await self._convert([orjson.loads(item.value) for item in items], self._codec.api_version)
+        objects = [load(item.value) for item in items]
+        for item, obj in zip(items, objects, strict=True):
+            obj["metadata"]["resourceVersion"] = str(item.revision)
+        objects = await self._convert(objects, self._codec.api_version)
         return [
             stored_item._replace(value=self._codec.encode(self._read(obj)))
             for stored_item, obj in zip(items, objects, strict=True)

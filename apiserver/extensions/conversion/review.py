@@ -5,6 +5,7 @@ from typing import Any
 from minik8s.api.validation.objectmeta import validate_annotations, validate_labels
 from minik8s.apimachinery.errors import aggregate, quote
 from minik8s.apimachinery.meta import Object
+from minik8s.util.formats import jsonvalue
 
 GROUP = "apiextensions.k8s.io"
 _SUPPORTED_VERSIONS = ("v1", "v1beta1")
@@ -25,7 +26,9 @@ def build_review(versions: list[str], uid: str, wanted: str, objects: list[Objec
     if version is None:
         raise ConversionFailed("no supported conversion review versions")
     request = {"uid": uid, "desiredAPIVersion": wanted, "objects": objects}
-    return {"kind": "ConversionReview", "apiVersion": f"{GROUP}/{version}", "request": request}
+    # Upstream sends an empty response too, and some webhooks fill it in.
+    response: Object = {"uid": "", "convertedObjects": None, "result": {"metadata": {}}}
+    return {"kind": "ConversionReview", "apiVersion": f"{GROUP}/{version}", "request": request, "response": response}
 
 
 def parse_response(answer: Any, review: Object) -> list[Object]:
@@ -60,7 +63,7 @@ def _converted_objects(answer: Any, api_version: str, uid: str) -> list[Any]:
         message = result.get("message") if isinstance(result, dict) else ""
         raise ConversionFailed(str(message or f"response.result.status was '{status}', not 'Success'"))
     objects = response.get("convertedObjects")
-    return objects if isinstance(objects, list) else []
+    return [jsonvalue.with_integers(obj) for obj in objects] if isinstance(objects, list) else []
 
 
 def _check_converted(original: Object, converted: Any, api_version: str, index: int) -> Object:
@@ -72,7 +75,7 @@ def _check_converted(original: Object, converted: Any, api_version: str, index: 
     if converted.get("kind") != original["kind"]:
         raise InvalidObjects(f"{prefix}invalid kind (expected {original['kind']}, received {converted.get('kind')})")
     metadata = converted.get("metadata")
-    old = original["metadata"]
+    old = original.get("metadata") or {}  # an apply also converts objects from which it has pruned that
     if not isinstance(metadata, dict):
         raise InvalidObjects(f"{prefix}missing metadata in converted object")
 
@@ -84,7 +87,7 @@ def _check_converted(original: Object, converted: Any, api_version: str, index: 
     restored = {k: v for k, v in old.items() if k not in ("labels", "annotations")}
     for field, validator in (("labels", validate_labels), ("annotations", validate_annotations)):
         values = metadata.get(field)
-        if not values:
+        if values is None or values == {}:
             continue
         if not isinstance(values, dict) or not all(isinstance(text, str) for text in values.values()):
             raise InvalidObjects(f"{prefix}invalid metadata.{field} in converted object")

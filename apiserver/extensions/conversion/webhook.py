@@ -1,6 +1,9 @@
 """Calls a CRD's conversion webhook to convert objects to another version."""
 
+from collections.abc import Iterator
 from typing import Any
+
+import orjson
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import StatusError
@@ -11,11 +14,12 @@ from minik8s.apiserver.extensions.conversion.review import (
     build_review,
     parse_response,
 )
-from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
+from minik8s.apiserver.webhooks.client import MAX_RESPONSE_BYTES, CallFailed, WebhookClient
 
 _TIMEOUT_SECONDS = 30
-#: Objects per call, limited so that the response stays within the size limit.
+#: The most objects in one call, and their bytes, so that the response stays within its size limit.
 _BATCH = 100
+_BATCH_BYTES = MAX_RESPONSE_BYTES // 5
 
 
 class WebhookConverter:
@@ -29,8 +33,8 @@ class WebhookConverter:
         """Return the objects converted to the API version ``wanted``. Raise 500, as upstream, if the webhook fails."""
         unconverted = [obj for obj in objects if obj["apiVersion"] != wanted]
         results: list[Object] = []
-        for first in range(0, len(unconverted), _BATCH):
-            results += await self._call_webhook(unconverted[first : first + _BATCH], wanted)
+        for batch in _batches(unconverted):
+            results += await self._call_webhook(batch, wanted)
         converted = iter(results)
         return [obj if obj["apiVersion"] == wanted else next(converted) for obj in objects]
 
@@ -46,3 +50,17 @@ class WebhookConverter:
             raise StatusError(500, "", f"{webhook} {error}") from None
         except (CallFailed, ConversionFailed) as error:
             raise StatusError(500, "", f"{webhook} failed: {error}") from None
+
+
+def _batches(objects: list[Object]) -> Iterator[list[Object]]:
+    batch: list[Object] = []
+    size = 0
+    for obj in objects:
+        batch.append(obj)
+        size += len(orjson.dumps(obj))
+        if len(batch) == _BATCH or size >= _BATCH_BYTES:
+            yield batch
+            batch = []
+            size = 0
+    if batch:
+        yield batch

@@ -25,8 +25,8 @@ from minik8s.apiserver.handlers.apply import read_configuration
 from minik8s.apiserver.handlers.create import set_namespace
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.patch import applies, read_patch
-from minik8s.apiserver.handlers.queryoptions import TableOptions
-from minik8s.apiserver.handlers.read import body_response
+from minik8s.apiserver.handlers.queryoptions import GetOptions, TableOptions
+from minik8s.apiserver.handlers.read import body_response, get_entry
 from minik8s.apiserver.handlers.update import check_name, check_uid, check_version, update_attributes
 from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.registry.scale import validate_scale
@@ -64,11 +64,7 @@ def _field_manager() -> FieldManager:
 
 
 async def get(request: Request, endpoint: Endpoint, context: Context) -> Response:
-    info = request.info
-    await endpoint.cacher.consistent()
-    entry = endpoint.cache.get(endpoint.key(info.namespace, info.name))
-    if entry is None:
-        raise endpoint.not_found(info.name)
+    entry = await get_entry(request, endpoint, GetOptions())
     return _response(request, endpoint.strategy.scaling.show(endpoint.decode_entry(entry)))
 
 

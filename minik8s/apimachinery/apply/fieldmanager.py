@@ -8,7 +8,7 @@ them.
 
 import contextlib
 import copy
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.apply import fieldset, lastapplied, managed, validate
@@ -38,7 +38,7 @@ _METADATA_ITSELF: FieldSet = {_METADATA: {}}
 
 
 class ConversionError(Exception):
-    """An object cannot be converted to a manager's API version. An apply then fails, and an update clears all owners."""
+    """An object cannot be converted to a manager's API version. An apply then fails; an update clears all owners."""
 
 
 class FieldManager:
@@ -145,7 +145,7 @@ class FieldManager:
         elif not fieldset.covers(fields, claimed):
             fields = fieldset.union(fields, claimed)
         if fields:
-            # Repeated writes to the same fields reuse the existing set. A write that only removes fields keeps the time.
+            # Repeated writes to the same fields reuse the existing set. A write that only removes keeps the time.
             time = (now or now_rfc3339()) if claimed else owners[identity].time
             owners[identity] = Owned(fields, self.api_version, time)
         else:
@@ -262,10 +262,8 @@ class FieldManager:
 
         merged = merge(live, config, self.shape)
         if previous is not None and not self._retains_all_fields(previous, claimed):
-            try:
+            with _failing_as("failed to prune fields"):
                 merged = self._pruned(merged, owners, identity, previous)
-            except ConversionError as error:
-                raise ConversionError(f"failed to prune fields: {error}") from None
 
         changes = _Changes(self, live, merged)
         changed, removed = changes.at(self.api_version)
@@ -297,8 +295,10 @@ class FieldManager:
         )
 
     def _reconciled(self, owners: Managed, live: Object) -> Managed:
-        """Adapt each manager's fields to the current schema of its API version, to which ``live`` must convert."""
-        adapted = dict(owners)
+        """Adapt each manager's fields to the current schema of its API version, to which ``live`` must convert. Drop
+        the managers whose version is no longer served.
+        """
+        adapted: Managed = {}
         by_version = {version: self._at(live, version) for version in _api_versions(owners)}
         for manager, owned in owners.items():
             if converted := by_version[owned.api_version]:
@@ -323,13 +323,15 @@ class FieldManager:
     def _pruned(self, merged: Object, owners: Managed, identity: Manager, previous: Owned) -> Object:
         """Remove from the merged object the previously applied fields that no manager owns any more."""
         version = previous.api_version
-        converted = self._at(merged, version)
+        with _failing_as("failed to convert merged object to last applied version"):
+            converted = self._at(merged, version)
         if converted is None:
             return merged
         obj, shape = converted
 
         applied_before = with_ancestors(previous.fields, shape)
-        pruned = self._add_back_owned(obj, remove(obj, applied_before, shape) or {}, version, owners)
+        with _failing_as("failed add back owned items"):
+            pruned = self._add_back_owned(obj, remove(obj, applied_before, shape) or {}, version, owners)
         unowned = fieldset.difference(_named_fields(obj, shape), _named_fields(pruned, shape))
         dropped = fieldset.difference(fieldset.intersection(unowned, applied_before), _METADATA_ITSELF)
         remainder = (remove(obj, dropped, shape) or {}) if dropped else obj
@@ -337,26 +339,38 @@ class FieldManager:
         return converted[0] if converted is not None else merged
 
     def _add_back_owned(self, merged: Object, pruned: Object, version: str, owners: Managed) -> Object:
-        """Restore fields that were pruned along with their parent but still have an owner."""
-        by_version: dict[str, list[FieldSet]] = {version: []}
+        """Restore fields that were pruned along with their parent but still have an owner. The arguments and the
+        result are in ``version``.
+
+        Both objects pass through each version that has managers. So a converter sees what upstream's sees: objects
+        that may lack their spec or metadata.
+        """
+        # Upstream takes all but the first in a random order. In this one, the metadata is back before it can turn null.
+        by_version: dict[str, list[FieldSet]] = {version: [], self.api_version: []}
         for owned in owners.values():
             by_version.setdefault(owned.api_version, []).append(owned.fields)
 
-        for owner_version, owned_sets in by_version.items():
-            converted_merged = self._convert_between(merged, version, owner_version)
-            converted_pruned = self._convert_between(pruned, version, owner_version)
+        current = version
+        for target, owned_sets in by_version.items():
+            if not owned_sets:
+                continue
+            with _failing_as(f"failed to convert merged object at version {target}"):
+                converted_merged = self._convert_between(merged, current, target)
+            with _failing_as(f"failed to convert pruned object at version {target}"):
+                converted_pruned = self._convert_between(pruned, current, target)
             if converted_merged is None or converted_pruned is None:
                 continue
-            whole, shape = converted_merged
+            merged, shape = converted_merged
             remainder, _ = converted_pruned
+            current = target
 
             keep = fieldset.union(_named_fields(remainder, shape), with_ancestors(fieldset.union_of(owned_sets), shape))
-            keep = fieldset.union(keep, _METADATA_ITSELF)
-            surplus = fieldset.difference(_named_fields(whole, shape), keep)
-            restored = self._convert_between(remove(whole, surplus, shape) or {}, owner_version, version)
-            if restored is not None:
-                pruned, _ = restored
-        return pruned
+            if target == self.api_version:
+                keep = fieldset.union(keep, _METADATA_ITSELF)
+            pruned = remove(merged, fieldset.difference(_named_fields(merged, shape), keep), shape) or {}
+        restored = self._convert_between(pruned, current, version)
+        assert restored is not None, "both versions have been converted to"
+        return restored[0]
 
     def _at(self, obj: Object, version: str) -> tuple[Object, Shape] | None:
         """Convert an object from this endpoint's API version to ``version``. Return the converted object and the merge
@@ -369,6 +383,9 @@ class FieldManager:
             return obj, self.shape
         if self.convert is None:
             return None
+        if self.api_version not in (source, target) and source != target:  # as upstream, by way of this version
+            hub = self._convert_between(obj, source, self.api_version)
+            return hub and self._at(hub[0], target)
         converted = self.convert({**obj, "apiVersion": source}, target)
         if converted is None:
             return None
@@ -416,6 +433,15 @@ class _Changes:
 
 #: The fields that are removed from every manager's set.
 _STRIPPED: FieldSet = {_METADATA: {fieldset.SELF: {}, **{"f:" + name: {} for name in sorted(_NEVER_OWNED_METADATA)}}}
+
+
+@contextlib.contextmanager
+def _failing_as(step: str) -> Iterator[None]:
+    """Prefix the message of a ``ConversionError`` with the step that failed."""
+    try:
+        yield
+    except ConversionError as error:
+        raise ConversionError(f"{step}: {error}") from None
 
 
 def _ownable(obj: Object) -> Object:

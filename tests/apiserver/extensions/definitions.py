@@ -41,6 +41,11 @@ async def establish(api: Api, crd: Object) -> str:
     return f"/apis/{spec['group']}/{spec['versions'][0]['name']}"
 
 
+async def apply(api: Api, path: str, config: Object, manager: str, code: int = 200) -> Object:
+    headers = {"content-type": "application/apply-patch+yaml"}
+    return await api.call("PATCH", path, config, code, headers=headers, params={"fieldManager": manager})
+
+
 TEXT, NUMBER = {"type": "string"}, {"type": "integer"}
 
 

@@ -9,6 +9,8 @@ import pytest
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.conversion.review import ConversionFailed, build_review, parse_response
+from minik8s.apiserver.extensions.conversion.webhook import WebhookConverter
+from minik8s.apiserver.webhooks.client import MAX_RESPONSE_BYTES
 from tests.apiserver.admission import webhook_server
 from tests.apiserver.conftest import Api
 from tests.apiserver.extensions.definitions import DEFINITIONS, NUMBER, TEXT, establish, schema
@@ -200,6 +202,21 @@ def test_invalid_conversion_responses_are_rejected(answer: Any, why: str) -> Non
     with pytest.raises(ConversionFailed) as error:
         parse_response(json.loads(json.dumps(answer)), ASKED)
     assert str(error.value) == why
+
+
+def test_review_has_an_empty_response_for_the_webhook_to_fill_in() -> None:
+    assert ASKED["response"] == {"uid": "", "convertedObjects": None, "result": {"metadata": {}}}
+
+
+async def test_large_objects_are_converted_in_batches_that_fit_into_a_response() -> None:
+    class Echo:
+        async def ask(self, config: Object, review: Object, seconds: int) -> Object:
+            assert len(json.dumps(review)) < MAX_RESPONSE_BYTES
+            request = review["request"]
+            return response(*({**obj, "apiVersion": "a.b/v2"} for obj in request["objects"]), uid=request["uid"])
+
+    converter = WebhookConverter(Echo(), {"conversionReviewVersions": ["v1"], "clientConfig": {}})
+    assert len(await converter.convert([{**OBJECT, "spec": "x" * 700_000}] * 9, "a.b/v2")) == 9
 
 
 def test_conversion_webhook_without_a_supported_review_version_is_not_called() -> None:

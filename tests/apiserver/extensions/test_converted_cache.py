@@ -111,3 +111,40 @@ async def test_draining_delivers_pending_changes_if_it_can_and_ends_the_watches(
     caches.converted.close(drain=True)
     await eventually_async(lambda: asyncio.sleep(0, watcher.closed), "the watch ends", 60)
     assert (b'"name":"b"' in (await watcher.take(60) or b"")) is not fails
+
+
+async def test_failed_conversion_ends_the_watches(caches):
+    async def refuse(objects, version):
+        raise StatusError(500, "", "out of order")
+
+    await caches.read()
+    watcher = caches.target.watch("", None, PlainForm(RESOURCE, caches.target.codec, None), since=1)
+    caches.converted._convert = refuse
+    caches.write("b")
+    assert await watcher.ended(60)
+
+
+async def test_conversion_is_needed_until_the_last_object_is_migrated(caches):
+    caches.source.codec = converted.RawCodec(RESOURCE)
+    for api_version in ("v0", "v1"):
+        caches.cacher.revision += 1
+        value = caches.source.codec.encode({"apiVersion": api_version, "metadata": {"name": "a"}})
+        caches.source.put("ns/a", value, caches.cacher.revision)
+        await caches.read()
+        assert caches.converted.needs_conversion() is (api_version == "v0")
+
+
+async def test_change_that_the_webhook_refuses_is_not_asked_again_once_it_is_overwritten(caches):
+    async def refuse_b(objects, version):
+        if any(obj["metadata"]["name"] == "b" for obj in objects):
+            raise StatusError(500, "", "cannot convert b")
+        return objects
+
+    caches.converted._convert = refuse_b
+    await caches.read()
+    caches.write("b")
+    with pytest.raises(StatusError):
+        await caches.read()
+    caches.cacher.revision += 1
+    caches.source.remove("ns/b", caches.cacher.revision)
+    assert await caches.read() == ["ns/a"]

@@ -4,11 +4,13 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from minik8s.apiserver.extensions.conversion.removed import STRICT_SINCE_KEY
+from minik8s.etcd_raft.client import EtcdClient
 from tests.apiserver.admission import webhook_server
 from tests.apiserver.conftest import ANY_STORE, Api, http_client
-from tests.apiserver.extensions.definitions import DEFINITIONS, NUMBER, TEXT, establish, schema
+from tests.apiserver.extensions.definitions import DEFINITIONS, NUMBER, TEXT, apply, establish, schema, until_gone
 from tests.apiserver.extensions.made import definition, version
-from tests.apiserver.harness import TOKEN, ApiServer
+from tests.apiserver.harness import TOKEN, ApiServer, Store
 from tests.apiserver.watching import watching
 from tests.waiting import eventually_async
 
@@ -37,6 +39,16 @@ class Pins:
         body = {"apiVersion": f"{self.group}/{at}", "kind": "Pin", "metadata": {"name": name}, "spec": spec}
         return await self.api.create(self.path(at), body)
 
+    async def apply(self, name, at, code=200, **spec):
+        body = {"apiVersion": f"{self.group}/{at}", "kind": "Pin", "metadata": {"name": name}, "spec": spec}
+        return await apply(self.api, f"{self.path(at)}/{name}", body, "applier", code)
+
+    async def remove_v1(self):
+        """Make v2 the only version, without migrating the objects."""
+        await self.redefine(version("v1", OLD, storage=False), version("v2", NEW))
+        await self.api.patch(f"{self.definition}/status", {"status": {"storedVersions": ["v2"]}})
+        await self.redefine(version("v2", NEW))
+
     async def redefine(self, *versions):
         await self.api.patch(self.definition, {"spec": {"versions": versions}})
         await self.api.get(self.definition)  # a read waits until the server has seen the change
@@ -45,17 +57,21 @@ class Pins:
         return [(await (api or self.api).get(f"{self.path(at)}/{name}"))["spec"] for at in ("v1", "v2")]
 
 
+async def define_pins(api, hooks, strategy):
+    crd = definition("pins", "Pin", version("v1", OLD), version("v2", NEW, storage=False), scope="Cluster")
+    if strategy == "Webhook":
+        webhook = {"clientConfig": hooks.on("/convert", relabel), "conversionReviewVersions": ["v1"]}
+        crd["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
+    await establish(api, crd)
+    return Pins(api, crd)
+
+
 @pytest.fixture(params=["None", "Webhook"])
 async def pins(request, api, pki):
     async with webhook_server.running(pki) as hooks:
-        crd = definition("pins", "Pin", version("v1", OLD), version("v2", NEW, storage=False), scope="Cluster")
-        if request.param == "Webhook":
-            webhook = {"clientConfig": hooks.on("/convert", relabel), "conversionReviewVersions": ["v1"]}
-            crd["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
-        await establish(api, crd)
-        made = Pins(api, crd)
+        made = await define_pins(api, hooks, request.param)
         yield made
-        await api.call("DELETE", made.definition)
+        await api.http.delete(made.definition)
 
 
 @asynccontextmanager
@@ -108,13 +124,94 @@ async def test_watch_from_any_version_may_be_the_first_request(pins, api):
     assert (event["type"], event["object"]["spec"]) == ("ADDED", {"size": 5})
 
 
-async def test_managers_of_a_version_last_until_it_leaves_the_crd(pins):
-    async def versions_after(patch):
-        entries = (await pins.api.patch(f"{pins.path('v1')}/a", patch))["metadata"]["managedFields"]
-        return sorted(entry["apiVersion"].rpartition("/")[2] for entry in entries)
+def manager_versions(obj):
+    return sorted(entry["apiVersion"].rpartition("/")[2] for entry in obj["metadata"].get("managedFields", ()))
 
+
+async def test_managers_of_a_version_that_is_not_served_are_kept(pins):
     await pins.create("a", "v2", size=1)
     await pins.redefine(version("v1", OLD), version("v2", NEW, storage=False, served=False))
-    assert await versions_after({"spec": {"old": "x"}}) == ["v1", "v2"]
+    assert manager_versions(await pins.apply("a", "v1", size=1)) == ["v1", "v2"]
+
+
+async def test_manager_of_a_removed_version_fails_an_apply_until_an_update_clears_the_owners(pins):
+    await pins.create("a", "v2", size=1)
     await pins.redefine(version("v1", OLD))
-    assert await versions_after({}) == ["v1"]
+    refused = await pins.apply("a", "v1", 500, size=1)
+    assert refused["message"] == f"request to convert CR to an invalid group/version: {pins.group}/v2"
+    assert manager_versions(await pins.api.patch(f"{pins.path('v1')}/a", {})) == []
+    await pins.apply("a", "v1", size=1)
+
+
+async def test_field_that_a_managers_version_lacks_fails_an_apply_and_makes_an_update_clear_the_owners(pins):
+    await pins.create("a", "v2", size=1)
+    refused = await pins.apply("a", "v1", 500, old="x")
+    assert refused["message"] == "failed to convert new object: .spec.old: field not declared in schema"
+    assert manager_versions(await pins.api.patch(f"{pins.path('v1')}/a", {"spec": {"old": "x"}})) == []
+
+
+async def test_object_of_a_removed_version_is_refused_until_the_version_is_back(pins, api, server, tmp_path):
+    await pins.create("a", "v1", size=5, old="kept")
+    await pins.remove_v1()
+    await pins.create("b", "v2", size=6)
+    path = pins.path("v2")
+    for refused in (
+        await api.get(f"{path}/a", 500),
+        await api.get(path, 500),
+        await api.get(path, 500, resourceVersion="0"),
+        await api.patch(f"{path}/a", {"spec": {"size": 6}}, code=500),
+        await api.call("DELETE", f"{path}/a", code=500),
+    ):
+        assert refused["message"] == f"request to convert CR from an invalid group/version: {pins.group}/v1"
+    async with watching(api, path) as events:
+        assert (await events.next(20))["type"] == "ERROR"
+    await api.get(f"{path}/b")
+    await pins.redefine(version("v1", OLD, storage=False), version("v2", NEW))
+    assert await pins.specs("a") == [{"size": 5, "old": "kept"}, {"size": 5}]
+    assert len((await api.get(path))["items"]) == 2
+    async with new_server(server, tmp_path) as restarted:
+        assert await pins.specs("a", restarted) == [{"size": 5, "old": "kept"}, {"size": 5}]
+
+
+async def test_object_keeps_its_fields_when_its_version_leaves_only_the_stored_versions(pins, api):
+    async def is_whole():
+        return await pins.specs("a") == [{"size": 5, "old": "kept"}, {"size": 5}]
+
+    await pins.create("a", "v1", size=5, old="kept")
+    await pins.redefine(version("v1", OLD, storage=False), version("v2", NEW))
+    await api.patch(f"{pins.definition}/status", {"status": {"storedVersions": ["v2"]}})
+    await eventually_async(is_whole, "the object is read in its own version", 30)
+
+
+async def test_crd_can_be_deleted_with_an_object_of_a_removed_version(pins, api):
+    await pins.create("a", "v1", size=5)
+    await pins.remove_v1()
+    await api.call("DELETE", pins.definition)
+    await until_gone(api, pins.definition)
+
+
+@pytest.mark.usefixtures("server")  # for the module's mark; the test has a store of its own
+async def test_objects_that_earlier_releases_left_in_a_removed_version_are_served_changed_and_deleted(pki, tmp_path):
+    store = Store(tmp_path / "store", "etcd_raft")
+    earlier = ApiServer(tmp_path / "earlier", store, pki)
+    store.start()
+    try:
+        async with webhook_server.running(pki) as hooks:
+            async with new_server(earlier, earlier.folder) as api:
+                kinds = [await define_pins(api, hooks, strategy) for strategy in ("None", "Webhook")]
+                for pins in kinds:
+                    await pins.create("a", "v1", size=5)
+                    await pins.create("b", "v1", size=6)
+                    await pins.remove_v1()
+            async with EtcdClient([store.url]) as client:  # the store is now as those releases left it
+                await client.delete(f"/registry/{STRICT_SINCE_KEY}".encode())
+            async with new_server(earlier, tmp_path / "upgraded") as api:
+                for pins in kinds:
+                    pins.api = api
+                    path = pins.path("v2")
+                    assert [obj["spec"]["size"] for obj in (await api.get(path))["items"]] == [5, 6]
+                    assert manager_versions(await pins.apply("a", "v2", size=7)) == ["v2"]
+                    await api.call("DELETE", f"{path}/b")
+                    assert [obj["spec"]["size"] for obj in (await api.get(path))["items"]] == [7]
+    finally:
+        store.stop()
