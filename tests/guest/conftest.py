@@ -36,10 +36,12 @@ class Account:
 
     def __init__(self, guest, name):
         self.guest, self.is_root = guest, name == "root"
-        self.command = "sudo ./mk8s" if self.is_root else "MK8S_ALLOW_UNSUPPORTED=1 ./mk8s"  # for Docker without root
+        self.command = "sudo ./mk8s" if self.is_root else "./mk8s"
 
     def mk8s(self, arguments, **options):
-        return self.guest.run(f"{self.command} {arguments}", **options).stdout
+        # Without root, Docker's pods have no cluster DNS, so the user has to accept that.
+        accepting = "MK8S_ALLOW_UNSUPPORTED=1 " if not self.is_root and "--runtime docker" in arguments else ""
+        return self.guest.run(f"{accepting}{self.command} {arguments}", **options).stdout
 
     def diagnosis(self):
         home = "/root" if self.is_root else "/home/user"
