@@ -23,6 +23,7 @@ from minik8s.apiserver.registry.unstructured import decode_unpruned
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 from minik8s.apiserver.timeslice import sliced
+from minik8s.util.formats import jsonvalue
 
 #: The most attempts if the object is created or deleted concurrently.
 _ATTEMPTS = 5
@@ -108,7 +109,7 @@ async def read_configuration(request: Request, options: Options) -> Object:
         raise errors.bad_request("error strict decoding YAML: error converting YAML to JSON: " + ", ".join(duplicates))
     if options.validation == "Warn":
         request.warnings += [f"error converting YAML to JSON: {text}" for text in duplicates]
-    return config
+    return await sliced(jsonvalue.without_whole_floats, config)  # as upstream, which converts YAML to JSON
 
 
 def _parse(body: bytes) -> tuple[Any, list[str]]:

@@ -19,12 +19,11 @@ from minik8s.apiserver.encoding.negotiation import negotiate, require_acceptable
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import object_response
-from minik8s.apiserver.handlers.listbody import encode_list
-from minik8s.apiserver.handlers.queryoptions import DeleteOptions, TableOptions
-from minik8s.apiserver.handlers.read import listing
+from minik8s.apiserver.handlers.queryoptions import DeleteOptions
+from minik8s.apiserver.handlers.read import list_response, listing
 from minik8s.apiserver.handlers.selection import select
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.response import Response, json_response, wants_pretty
+from minik8s.apiserver.response import Response, json_response
 from minik8s.apiserver.storage.store import RevisionConflict
 from minik8s.apiserver.timeslice import sliced
 from minik8s.util.formats import jsonvalue
@@ -87,7 +86,7 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
 
     As upstream, they are admitted in order, and the first refusal spares all later ones. Only the writes overlap.
     """
-    form = negotiate(request.header(b"accept"), collection=True)
+    form = negotiate(request.header(b"accept"), collection=True, resource=endpoint.resource)
     options = await read_options(request)
     dry_run = decode.dry_run(request, options)
     _warn_of_orphans(request, endpoint, options)
@@ -115,8 +114,7 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
     for result in await asyncio.gather(*workers, return_exceptions=True):
         if isinstance(result, BaseException):
             raise result
-    json_form = endpoint.form(form, TableOptions.from_request(request).include_object if form.as_kind else "")
-    return Response(await encode_list(json_form, selected.bodies, selected.metadata, pretty=wants_pretty(request)))
+    return await list_response(request, endpoint, form, selected)
 
 
 def _metadata_of(endpoint: Endpoint, bodies: list[bytes]) -> list[Object]:

@@ -33,11 +33,16 @@ _NOT_WRITTEN: dict[tuple[str, str], FieldSet] = {
     ("ValidatingAdmissionPolicy", "status"): fields("spec", "metadata"),
     ("VolumeAttachment", "status"): fields("spec", "metadata"),
 }
-_RESIZED = {"*": fields("resources", "resizePolicy")}
-_WRITTEN: dict[tuple[str, str], FieldSet] = {
-    ("Pod", "ephemeralcontainers"): fields("spec.ephemeralContainers"),
-    ("Pod", "resize"): {"f:spec": {"f:containers": _RESIZED, "f:initContainers": _RESIZED}},
-}
+_TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
+
+
+class _DaemonSetFieldManager(FieldManager):
+    """Upstream holds the template generation in a field, so a write without that annotation counts as writing 0."""
+
+    def update(self, live: Object | None, new: Object, manager: str, *, now: str | None = None) -> Object:
+        metadata = new["metadata"]
+        annotations = {_TEMPLATE_GENERATION: "0", **metadata.get("annotations", {})}
+        return super().update(live, {**new, "metadata": {**metadata, "annotations": annotations}}, manager, now=now)
 
 
 def field_manager(
@@ -61,14 +66,14 @@ def field_manager(
         versions = {name: other for name, other in served_versions(resource).items() if other.group == resource.group}
         convert = _converter(versions) if len(versions) > 1 else None
         reset_in = list(versions)
-    return FieldManager(
+    manager_type = _DaemonSetFieldManager if key[0] == "DaemonSet" else FieldManager
+    return manager_type(
         schema_for(resource),
         resource.group,
         resource.version,
         resource.kind,
         subresource=subresource,
         reset=dict.fromkeys(reset_in, not_written),
-        only=_WRITTEN.get(key),
         convert=convert,
         is_redefined=strategy.is_redefined,
     )

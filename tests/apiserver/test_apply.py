@@ -344,3 +344,47 @@ async def test_managed_fields_are_dropped_if_they_make_an_object_too_large(api: 
     assert "managedFields" not in created["metadata"]
     status = await api.create(maps(namespace), config_map("larger", k="v" * 1_700_000), code=422)
     assert status["reason"] == "Invalid"
+
+
+async def test_whole_number_with_a_fraction_is_applied_as_an_integer(api: Api, namespace: str) -> None:
+    config = {**deployment("a"), "apiVersion": "apps/v1", "kind": "Deployment"}
+    config["spec"]["minReadySeconds"] = 3.0
+    applied = await apply(api, f"/apis/apps/v1/namespaces/{namespace}/deployments/a", config, code=201)
+    assert repr(applied["spec"]["minReadySeconds"]) == "3"
+
+
+@pytest.mark.parametrize(("content", "code"), [({"rules": []}, 409), ({"rules": None}, 200), ({}, 200)])
+async def test_creator_owns_an_empty_list_only_if_it_sent_it(
+    api: Api, namespace: str, content: Object, code: int
+) -> None:
+    path = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/roles"
+    role = {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "Role",
+        "metadata": {"name": "a", "labels": {"a": "b"}},
+    }
+    await api.create(path, role | content)
+    rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}
+    await apply(api, f"{path}/a", {**role, "rules": [rule]}, code=code)
+
+
+async def test_writer_of_a_daemon_set_owns_the_template_generation_that_it_omits(api: Api, namespace: str) -> None:
+    path = f"/apis/apps/v1/namespaces/{namespace}/daemonsets"
+    annotation = "deprecated.daemonset.template.generation"
+    spec = {name: deployment("a")["spec"][name] for name in ("selector", "template")}
+    created = await api.create(path, {"metadata": {"name": "a"}, "spec": spec}, fieldManager="creator")
+    assert created["metadata"]["annotations"] == {annotation: "1"}
+    config = {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "a", "annotations": {annotation: "7"}}}
+    refused = await apply(api, f"{path}/a", config, code=409)
+    assert refused["message"].endswith(f'"creator" using apps/v1: .metadata.annotations.{annotation}')
+
+
+@pytest.mark.parametrize("subresource", ["resize", "ephemeralcontainers"])
+async def test_field_that_a_pods_subresource_discards_still_conflicts(
+    api: Api, namespace: str, subresource: str
+) -> None:
+    path = f"/api/v1/namespaces/{namespace}/pods"
+    created = await api.create(path, pod("a"))
+    container = {"name": created["spec"]["containers"][0]["name"], "image": "other"}
+    config = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": {"containers": [container]}}
+    await apply(api, f"{path}/a/{subresource}", config, code=409)

@@ -148,3 +148,10 @@ async def test_an_upgrade_without_credentials_is_rejected(server: ApiServer, pat
     )
     assert (await reader.readuntil(b"\r\n")).startswith(b"HTTP/1.1 401")
     writer.close()
+
+
+@pytest.mark.parametrize("subresource", ["exec", "attach", "portforward", "proxy"])
+async def test_a_connection_cannot_be_a_dry_run(api: Api, namespace: str, subresource: str) -> None:
+    target = f"/api/v1/namespaces/{namespace}/pods/absent/{subresource}"
+    refused = await api.call("POST", target, code=400, params={"dryRun": "All", "command": "true", "stdout": "true"})
+    assert refused["message"] == "dryRun is not supported"

@@ -1,5 +1,6 @@
 """Runs admission for subresources that do not write the object itself: binding, eviction, pod streams and proxies."""
 
+from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.subresources import subresource
 from minik8s.apiserver.admission.chain import Attributes
@@ -26,6 +27,8 @@ async def admit_created(request: Request, context: Context, name: str, obj: Obje
 
 async def admit_connection(request: Request, endpoint: Endpoint, context: Context, options: Object) -> None:
     """Run admission on a CONNECT. ``options`` holds the fields of its options kind, such as ``PodExecOptions``."""
+    if "dryRun" in request.query:
+        raise errors.bad_request("dryRun is not supported")
     info = request.info
     definition = subresource(endpoint.resource, info.subresource)
     assert definition is not None, "the request was routed to this subresource"

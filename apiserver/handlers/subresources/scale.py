@@ -64,7 +64,7 @@ def _field_manager() -> FieldManager:
 
 
 async def get(request: Request, endpoint: Endpoint, context: Context) -> Response:
-    entry = await get_entry(request, endpoint, GetOptions())
+    entry = await get_entry(request, endpoint, GetOptions.from_request(request))
     return _response(request, endpoint.strategy.scaling.show(endpoint.decode_entry(entry)))
 
 

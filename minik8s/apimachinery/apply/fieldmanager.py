@@ -47,7 +47,6 @@ class FieldManager:
     - ``schema`` is the kind's schema, or None if it has none.
     - ``reset`` is the set of fields that this endpoint does not write: status or, on the status subresource,
       everything else. It may also be a dict of such sets by API version.
-    - ``only``, if given, restricts a narrow subresource to the fields that match this pattern.
     - ``convert`` converts objects to the API versions that other managers used.
     - ``is_redefined`` says that stored objects and their managedFields may follow an earlier schema.
 
@@ -64,7 +63,6 @@ class FieldManager:
         *,
         subresource: str = "",
         reset: FieldSet | dict[str, FieldSet] | None = None,
-        only: FieldSet | None = None,
         convert: Converter | None = None,
         is_redefined: bool = False,
     ) -> None:
@@ -76,7 +74,6 @@ class FieldManager:
         self.subresource = subresource
         per_version = reset is not None and not any(step.startswith("f:") for step in reset)
         self.reset: dict[str, FieldSet] = (reset or {}) if per_version else {self.api_version: reset or {}}
-        self.only = only or {}
         self.convert = convert
         self._is_redefined = is_redefined
         self.zero: Object = decode(schema, {})[0] if schema is not None else {}
@@ -90,8 +87,6 @@ class FieldManager:
 
     def written(self, fields: FieldSet, version: str) -> FieldSet:
         """Filter a field set down to the fields that this endpoint may write."""
-        if fields and self.only:
-            fields = fieldset.matching(fields, self.only)
         reset = self.reset.get(version)
         return fieldset.recursive_difference(fields, reset) if fields and reset else fields
 

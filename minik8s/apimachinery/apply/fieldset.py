@@ -259,24 +259,6 @@ def recursive_difference(a: FieldSet, b: FieldSet) -> FieldSet:
     return reduced
 
 
-def matching(a: FieldSet, pattern: FieldSet) -> FieldSet:
-    """Return the fields of ``a`` that are ancestors or descendants of a path in ``pattern``, where ``"*"`` is a
-    wildcard.
-    """
-    if not pattern:
-        return a
-    matched: FieldSet = {}
-    for step, children in a.items():
-        subpattern = pattern.get(step, pattern.get("*"))
-        if step == SELF:
-            matched[step] = {}
-        elif subpattern is not None:
-            remaining = _compact(matching(children, subpattern)) if children else children
-            if remaining is not None:
-                matched[step] = remaining
-    return matched
-
-
 def leaves(fieldset: FieldSet) -> FieldSet:
     """Return the fields of the set that have no descendants in it."""
     checkpoint()

@@ -152,19 +152,6 @@ def test_field_manager_does_not_mutate_its_arguments() -> None:
     assert config == with_containers({"name": "c", "image": "x"})
 
 
-def test_narrow_subresource_owns_only_its_own_fields() -> None:
-    pod = stored({"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}, "", POD)
-    live = PODS.update(None, pod, "a", now=T[1])
-    live["metadata"]["uid"] = "u"
-    debug = FieldManager(
-        POD, "", "v1", "Pod", subresource="ephemeralcontainers", only=fields("spec.ephemeralContainers")
-    )
-    new = {**live, "spec": {**live["spec"], "hostname": "h", "ephemeralContainers": [{"name": "d"}]}}
-    assert owners(debug.update(live, new, "kubectl-debug"))["kubectl-debug", "Update"] == {
-        "f:spec": {"f:ephemeralContainers": {".": {}, 'k:{"name":"d"}': {".": {}, "f:name": {}}}}
-    }
-
-
 # --- managedFields that clients send ------------------------------------------------------------------------------
 
 

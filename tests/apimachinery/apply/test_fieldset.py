@@ -92,20 +92,6 @@ def test_malformed_fields_v1_is_an_error(wrong: object) -> None:
         fieldset.decode(wrong)
 
 
-def test_pattern_matches_ancestors_and_descendants() -> None:
-    container = {".": {}, "f:image": {}, "f:resources": {"f:limits": {".": {}, "f:cpu": {}}}}
-    found = {
-        "f:metadata": {"f:labels": {}},
-        "f:spec": {"f:containers": {'k:{"name":"c"}': container}, "f:nodeName": {}},
-    }
-    pattern = fieldset.from_paths([("f:spec", "f:containers", "*", "f:resources")])
-    assert fieldset.matching(found, pattern) == {
-        "f:spec": {"f:containers": {'k:{"name":"c"}': {".": {}, "f:resources": {"f:limits": {".": {}, "f:cpu": {}}}}}}
-    }
-    assert fieldset.matching(found, {}) is found
-    assert fieldset.matching(found, {"f:status": {}}) == {}
-
-
 def test_paths_are_listed_level_by_level() -> None:
     found = fieldset.fields("spec.template.spec.nodeName", "spec.replicas", "spec.template")
     assert [fieldset.render(p) for p in fieldset.paths(found)] == [
