@@ -3,16 +3,29 @@
 Imported only once a configuration has an expression. Upstream: ``k8s.io/apiserver/pkg/admission/plugin/cel``.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from minik8s.apimachinery.cel import Budget, CompileError, EvaluationError, OutOfBudget, Program
+from minik8s.apimachinery.cel.environment import JSON_PATCH, Dialect
 from minik8s.apimachinery.cel.library.authorization import Authorizer as Asked
-from minik8s.apimachinery.cel.mutation import pool_for
-from minik8s.apimachinery.cel.schemas import Types
+from minik8s.apimachinery.cel.types import (
+    BOOL,
+    BYTES,
+    DOUBLE,
+    DURATION,
+    DYN,
+    INT,
+    NULL,
+    STRING,
+    TIMESTAMP,
+    UINT,
+    CelType,
+    generic,
+    object_type,
+)
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.webhooks.review import request
 from minik8s.apiserver.authentication.user import User
@@ -23,96 +36,75 @@ from minik8s.apiserver.authorization.authorizer import Authorizer
 _MATCH_CONDITIONS_LIMIT = 2_500_000
 _AUTHZ_TYPES = "kubernetes.authorization."
 
+_STRINGS: Final = generic("list", STRING)
+_STRING_MAP: Final = generic("map", STRING, STRING)
 
-def _object(**fields: Object) -> Object:
-    return {"type": "object", "properties": fields}
+
+def _object(name: str, /, *strings: str, **fields: CelType) -> CelType:
+    return object_type(f"kubernetes.{name}", dict.fromkeys(strings, STRING) | fields)
 
 
-_STRING: Final[Object] = {"type": "string"}
-_ANY: Final[Object] = {"x-kubernetes-int-or-string": True}
-_STRINGS: Final[Object] = {"type": "array", "items": _STRING}
-_KIND = _object(group=_STRING, version=_STRING, kind=_STRING)
-_RESOURCE = _object(group=_STRING, version=_STRING, resource=_STRING)
-_USER = _object(
-    username=_STRING, uid=_STRING, groups=_STRINGS, extra={"type": "object", "additionalProperties": _STRINGS}
-)  # fmt: skip
+_KIND: Final = _object("GroupVersionKind", "group", "version", "kind")
+_RESOURCE: Final = _object("GroupVersionResource", "group", "version", "resource")
 #: ``AdmissionRequest`` without the objects.
-_REQUEST = _object(
-    kind=_KIND, resource=_RESOURCE, subResource=_STRING, requestKind=_KIND, requestResource=_RESOURCE,
-    requestSubResource=_STRING, name=_STRING, namespace=_STRING, operation=_STRING, userInfo=_USER,
-    dryRun={"type": "boolean"}, options=_ANY,
+_REQUEST: Final = _object(
+    "AdmissionRequest", "subResource", "requestSubResource", "name", "namespace", "operation",
+    kind=_KIND, resource=_RESOURCE, requestKind=_KIND, requestResource=_RESOURCE, dryRun=BOOL, options=DYN,
+    userInfo=_object("UserInfo", "username", "uid", groups=_STRINGS, extra=generic("map", STRING, _STRINGS)),
 )  # fmt: skip
-_STRING_MAP: Final[Object] = {"type": "object", "additionalProperties": _STRING}
-_TIME: Final[Object] = {"type": "string", "format": "date-time"}
+_CONDITION: Final = _object("NamespaceCondition", "status", "type", "message", "reason", lastTransitionTime=TIMESTAMP)
 #: The fields of a Namespace that expressions can read.
-_NAMESPACE = _object(
+_NAMESPACE: Final = _object(
+    "Namespace",
     metadata=_object(
-        name=_STRING, generateName=_STRING, namespace=_STRING, labels=_STRING_MAP, annotations=_STRING_MAP,
-        UID=_STRING, creationTimestamp=_TIME, deletionGracePeriodSeconds={"type": "integer"}, deletionTimestamp=_TIME,
-        generation={"type": "integer"}, resourceVersion=_STRING, finalizers=_STRINGS,
+        "NamespaceMetadata", "name", "generateName", "namespace", "UID", "resourceVersion",
+        labels=_STRING_MAP, annotations=_STRING_MAP, creationTimestamp=TIMESTAMP, deletionTimestamp=TIMESTAMP,
+        deletionGracePeriodSeconds=INT, generation=INT, finalizers=_STRINGS,
     ),
-    spec=_object(finalizers=_STRINGS),
-    status=_object(phase=_STRING),
+    spec=_object("NamespaceSpec", finalizers=_STRINGS),
+    status=_object("NamespaceStatus", "phase", conditions=generic("list", _CONDITION)),
 )  # fmt: skip
+_AUTHORIZERS: Final = {
+    "authorizer": CelType(f"{_AUTHZ_TYPES}Authorizer"),
+    "authorizer.requestResource": CelType(f"{_AUTHZ_TYPES}ResourceCheck"),
+}
+_SCALARS: Final = (BOOL, BYTES, DOUBLE, DURATION, INT, NULL, STRING, TIMESTAMP, UINT)
 
 
 class Scope:
-    """The variables and types available to the CEL expressions of one webhook or policy. A policy's ``variables`` are
-    dynamically typed.
-    """
+    """The variables that the CEL expressions of one webhook or policy may use."""
 
-    def __init__(self, variables: Sequence[str] = (), *, params: bool = False, schema: Object | None = None) -> None:
-        """Declare the variables. Pass the objects' ``schema`` to type-check expressions against it."""
-        types = Types()
-        kind = types.register(schema) if schema else "dyn"
-        self._declarations = {"object": kind, "oldObject": kind, "request": types.register(_REQUEST)}
-        self._declarations["namespaceObject"] = types.register(_NAMESPACE)
-        if params:
-            self._declarations["params"] = "dyn"
-        # A variable can refer to the variables declared before it.
-        visible = [types.register(_object(**dict.fromkeys(variables[:end], _ANY))) for end in range(len(variables) + 1)]
-        self._variables = visible if variables else [""]
-        self._types = types
-        self._programs: dict[tuple[str, int | None, bool, bool], Program] = {}
+    def __init__(self, *, stored: bool, params: CelType | None = None, obj: CelType = DYN) -> None:
+        """Declare the variables, with ``obj`` as the type of the objects. ``stored`` is as for ``Program``."""
+        self.stored = stored
+        self._declarations = {"object": obj, "oldObject": obj, "request": _REQUEST, "namespaceObject": _NAMESPACE}
+        if params is not None:
+            self._declarations["params"] = params
+        self._variables: dict[str, CelType] = {}
 
-    def program(
-        self, expression: str, *, before: int | None = None, authorizer: bool = True, makes: bool = False
-    ) -> Program:
-        """Compile a CEL expression in this scope and return the program. Raise CompileError if it is invalid.
+    def add_variable(self, variable: Object) -> "Expression":
+        """Compile one of a policy's ``variables``, and declare it for the expressions that are compiled after it."""
+        self._declarations["variables"] = object_type("kubernetes.variables", self._variables)
+        expression = Expression(variable["expression"], self)
+        self._variables[variable["name"]] = _variable_type(expression.type)
+        return expression
 
-        - ``before``: the index of the policy variable that the expression defines; it sees only earlier variables.
-        - ``authorizer``: whether the expression may use the ``authorizer`` variable.
-        - ``makes``: whether the expression may construct objects, as a mutation does.
-        """
-        key = (expression, before, authorizer, makes)
-        if key not in self._programs:
-            self._programs[key] = self._compile(*key)
-        return self._programs[key]
-
-    def _compile(self, expression: str, before: int | None, authorizer: bool, makes: bool) -> Program:
-        declarations = dict(self._declarations)
-        if variables := self._variables[-1 if before is None else before]:
-            declarations["variables"] = variables
-        if authorizer:
-            declarations |= {
-                "authorizer": f"{_AUTHZ_TYPES}Authorizer",
-                "authorizer.requestResource": f"{_AUTHZ_TYPES}ResourceCheck",
-            }
-        if not makes:
-            return Program(expression, declarations, self._types.pool)
-        return Program(expression, declarations, pool_for(expression, self._types))
+    def program(self, expression: str, dialect: Dialect, *, authorizer: bool) -> Program:
+        """Compile an expression, which may use the variable ``authorizer`` if that is set. Raises CompileError."""
+        declarations = self._declarations | _AUTHORIZERS if authorizer else self._declarations
+        return Program(expression, declarations, dialect, stored=self.stored)
 
 
-def scope_of(spec: Object) -> Scope:
-    """Return the CEL scope for the expressions of a policy's ``spec``."""
-    names = tuple(variable["name"] for variable in spec.get("variables") or ())
-    return _shared_scope(names, spec.get("paramKind") is not None)
+def _variable_type(kind: CelType) -> CelType:
+    """Return the type of a policy variable with this result. Upstream keeps only scalars, lists and maps."""
+    if kind.name in ("list", "map"):
+        return generic(kind.name, *map(_variable_type, kind.parameters))
+    return kind if kind in _SCALARS else DYN
 
 
-@expiring_cache(8)
-def _shared_scope(variables: tuple[str, ...], params: bool) -> Scope:
-    """Return a scope that is kept briefly, so that admission reuses what was compiled to validate the policy."""
-    return Scope(variables, params=params)
+def scope_of(spec: Object, *, stored: bool = True) -> Scope:
+    """Return the CEL scope for the expressions of a policy's ``spec``, still without its ``variables``."""
+    return Scope(stored=stored, params=None if spec.get("paramKind") is None else DYN)
 
 
 def values_of(
@@ -151,11 +143,22 @@ def _service_account(namespace: str, name: str) -> User:
     return User(f"system:serviceaccount:{namespace}:{name}", groups)
 
 
+def for_match_conditions(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the variables as match conditions see them: without the namespace, and with the requested resource."""
+    admission_request = {**values["request"], "resource": values["request"]["requestResource"]}
+    return {**values, "request": admission_request, "namespaceObject": None}
+
+
+def without_authorizer(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the variables as messages and audit annotations see them."""
+    return {name: value for name, value in values.items() if name not in _AUTHORIZERS}
+
+
 class MatchConditions:
     """The compiled ``matchConditions`` of a webhook or policy, all of which must be true for it to apply."""
 
     def __init__(self, conditions: Iterable[Object], scope: Scope) -> None:
-        self._expressions = [Expression(condition["expression"], scope, "bool") for condition in conditions]
+        self._expressions = [Expression(condition["expression"], scope, BOOL) for condition in conditions]
 
     def hold(self, values: Mapping[str, Any]) -> bool:
         """Return whether all conditions are true. A false condition outweighs errors in others; otherwise errors raise
@@ -186,22 +189,23 @@ class Expression:
     """
 
     def __init__(
-        self,
-        text: str,
-        scope: Scope,
-        *kinds: str,
-        before: int | None = None,
-        authorizer: bool = True,
-        makes: bool = False,
+        self, text: str, scope: Scope, *kinds: CelType, dialect: Dialect = Dialect.BASE, authorizer: bool = True
     ) -> None:
+        """Compile an expression whose result must have one of the types ``kinds``, if any are given."""
         self.text = text
+        self.type = DYN
+        self.error = ""
         self._program: Program | None = None
         try:
-            self._program = scope.program(text, before=before, authorizer=authorizer, makes=makes)
+            self._program = scope.program(text, dialect, authorizer=authorizer)
         except CompileError as error:
-            self.error = f"compilation failed: {error}"
+            self.error = f"{error.stage} failed: {error}"
             return
-        self.error = _result_type_error(self._program, kinds)
+        self.type = self._program.type
+        if kinds and self.type not in kinds and not scope.stored:
+            names = [_go_name(kind) for kind in kinds]
+            expected = names[0] if len(names) == 1 else f"one of [{' '.join(names)}]"
+            self.error = f"must evaluate to {expected} but got {_go_name(self.type)}"
 
     def evaluate(self, values: Mapping[str, Any], budget: Budget) -> Any:
         """Return the expression's value, or raise EvaluationError with upstream's message."""
@@ -220,23 +224,14 @@ def patch_expression(mutation: Object, scope: Scope) -> tuple[str, Expression]:
     expression.
     """
     field, kind = _PATCHES[mutation["patchType"]]
-    return field, Expression(mutation[field]["expression"].strip(), scope, kind, makes=True)
+    return field, Expression(mutation[field]["expression"].strip(), scope, kind, dialect=Dialect.MUTATION)
 
 
 _PATCHES: Final = {
-    "ApplyConfiguration": ("applyConfiguration", "Object"),
-    "JSONPatch": ("jsonPatch", "list<JSONPatch>"),
+    "ApplyConfiguration": ("applyConfiguration", CelType("Object")),
+    "JSONPatch": ("jsonPatch", generic("list", JSON_PATCH)),
 }
 
 
-def _result_type_error(program: Program, kinds: tuple[str, ...]) -> str:
-    """Return an error message if the result type is not among ``kinds``. Results of policy variables are dynamic and
-    always pass.
-    """
-    if not kinds or program.type in kinds or (program.type == "dyn" and "variables" in program.used):
-        return ""
-    expected = kinds[0] if len(kinds) == 1 else f"one of [{' '.join(kinds)}]"
-    return f"must evaluate to {expected} but got {program.type}".translate(_AS_IN_GO)
-
-
-_AS_IN_GO: Final = str.maketrans({"<": "(", ">": ")"})
+def _go_name(kind: CelType) -> str:
+    return f"{kind.name}({', '.join(map(_go_name, kind.parameters))})" if kind.parameters else kind.runtime_name

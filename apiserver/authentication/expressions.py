@@ -1,38 +1,31 @@
 """The CEL expressions of an ``AuthenticationConfiguration``, over a token's ``claims`` or the resulting ``user``."""
 
-import dataclasses
-from collections.abc import Iterator
-from functools import cache
-from typing import Any
+from typing import Any, Final
 
 from minik8s.apimachinery.cel import Budget, CompileError, Program
-from minik8s.apimachinery.cel.environment import Pool, parse
 from minik8s.apimachinery.cel.escaping import unescape
-from minik8s.apimachinery.cel.schemas import Types
-from minik8s.apimachinery.cel.tree import Call, Constant, Select, Variable
+from minik8s.apimachinery.cel.parsing import parse
+from minik8s.apimachinery.cel.tree import Call, Constant, Select, Variable, walk
+from minik8s.apimachinery.cel.types import BOOL, STRING, object_type, parse_type
 from minik8s.apimachinery.cel.values import named
 from minik8s.apimachinery.meta import Object
 
-
-@cache
-def _declarations() -> tuple[dict[str, str], Pool]:
-    """Return each variable's type, and the pool that declares them."""
-    string = {"type": "string"}
-    strings = {"type": "array", "items": string}
-    extra = {"type": "object", "additionalProperties": strings}
-    user = {"type": "object", "properties": {"username": string, "uid": string, "groups": strings, "extra": extra}}
-    types = Types()
-    return {"claims": "map<string,dyn>", "user": types.register(user)}, Pool(types.descriptors())
+_USER: Final = {
+    "username": STRING,
+    "uid": STRING,
+    "groups": parse_type("list<string>"),
+    "extra": parse_type("map<string,list<string>>"),
+}
+_TYPES: Final = {"claims": parse_type("map<string,dyn>"), "user": object_type("kubernetes.UserInfo", _USER)}
 
 
 class Expression:
     """A compiled expression over one variable. Raises CompileError, also for a rule that is not boolean."""
 
     def __init__(self, text: str, variable: str, *, is_rule: bool) -> None:
-        types, pool = _declarations()
         self._variable = variable
-        self._program = Program(text, {variable: types[variable]}, pool)
-        if is_rule and self._program.type != "bool":
+        self._program = Program(text, {variable: _TYPES[variable]})
+        if is_rule and self._program.type != BOOL:
             raise CompileError("must evaluate to bool")
 
     def __str__(self) -> str:
@@ -46,16 +39,7 @@ class Expression:
         """Return whether the expression has ``variable.field``, ``has(variable.field)`` or ``variable.?field``."""
         operand = Variable(self._variable)
         forms = (Select(operand, field, False), Select(operand, field, True), Call("_?._", [operand, Constant(field)]))
-        return any(node in forms for node in _walk(parse(str(self))))
-
-
-def _walk(tree: Any) -> Iterator[object]:
-    if isinstance(tree, list | tuple):
-        for child in tree:
-            yield from _walk(child)
-    elif dataclasses.is_dataclass(tree):
-        yield tree
-        yield from _walk([getattr(tree, field.name) for field in dataclasses.fields(tree)])
+        return any(node in forms for node in walk(parse(str(self))))
 
 
 @named("map")

@@ -114,7 +114,7 @@ class CustomStrategy(Strategy):
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
         old_finalizers = ((old or {}).get("metadata") or {}).get("finalizers") or ()
-        warnings = []
+        warnings = self._version.structural.take_warnings(obj)
         for finalizer in sorted(set(obj["metadata"].get("finalizers") or ()).difference(old_finalizers)):
             prefix = f"metadata.finalizers: {errors.quote(finalizer)}: "
             warnings += [prefix + problem for problem in names.qualified_name(finalizer)]
@@ -123,6 +123,9 @@ class CustomStrategy(Strategy):
                 advice = f"prefer a domain-qualified finalizer name{form} to avoid accidental conflicts"
                 warnings.append(f"{prefix}{advice} with other finalizer writers")
         return warnings
+
+    def status_warnings(self, obj: Object) -> list[str]:
+        return self._version.structural.take_warnings(obj)
 
     # --- reading ---
 

@@ -110,6 +110,13 @@ class _PolicyStrategy(Strategy):
         spec.setdefault("failurePolicy", "Fail")
         _default_match(spec.get("matchConstraints"))
 
+    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+        """Allow the errors that the stored policy has too: an earlier release checked its expressions less."""
+        errors = self.rules(new)
+        stored = {(str(error.bad_value), error.detail) for error in self.rules(old)} if errors else set()
+        new_errors = [error for error in errors if (str(error.bad_value), error.detail) not in stored]
+        return validate_metadata_update(new["metadata"], old["metadata"]) + new_errors
+
 
 class MutatingPolicyStrategy(_PolicyStrategy):
     columns = (

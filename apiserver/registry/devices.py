@@ -29,6 +29,12 @@ class DeviceClassStrategy(Strategy):
     has_generation = True
     table = Table(Field("spec", rule=validate_class))
 
+    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+        """Leave an unchanged spec alone: an earlier release checked its selectors less."""
+        if self.differs(new.get("spec"), old.get("spec"), "spec"):
+            return super().validate_update(new, old)
+        return objectmeta.validate_update(new["metadata"], old["metadata"])
+
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
         if not obj["spec"].get("extendedResourceName"):
             return []

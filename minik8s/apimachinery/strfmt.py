@@ -147,26 +147,43 @@ def _date_time(text: str) -> bool:
     return hour < 24 and minute < 60 and second < 60
 
 
-_UNITS = ("ns", "us", "µs", "ms", "s", "m", "h", "hr", "d", "w", "wk")
 _NUMBER = re.compile("[^0-9]*([0-9]+)")
 _UNIT = re.compile(r"\s*([A-Za-zµ]{1,40})")
-_LONG_UNITS = ("nano", "micro", "milli", "sec", "min", "hour", "day", "week")
+#: Each unit of a duration: its nanoseconds, the start of its long names, and its short names.
+_UNITS = (
+    (1, "nano", ("ns",)),
+    (10**3, "micro", ("us", "µs")),
+    (10**6, "milli", ("ms",)),
+    (10**9, "sec", ("s",)),
+    (60 * 10**9, "min", ("m",)),
+    (3600 * 10**9, "hour", ("h", "hr")),
+    (86400 * 10**9, "day", ("d",)),
+    (7 * 86400 * 10**9, "week", ("w", "wk")),
+)
 
 
-def _duration(text: str) -> bool:
-    """Report whether the text is a Go duration (``1h30m``) or contains a Scala-style one (``3 days``)."""
+def parse_duration(text: str) -> int | None:
+    """Return the nanoseconds of a Go duration (``1h30m``), or the sum of the Scala-style ones (``3 days``) that the text
+    contains. Return None if it has neither.
+    """
     nanoseconds = parse_nanoseconds(text)
     if nanoseconds is not None and abs(nanoseconds) <= MAX_NANOSECONDS:
-        return True
+        return nanoseconds
+    terms = []
     position = 0
     while number := _NUMBER.match(text, position):
         position = number.end()
-        unit = _UNIT.match(text, position)
-        if unit and len(number[1].lstrip("0")) > _MAX_INT64_DIGITS:
-            return False
-        if unit and (unit[1].lower() in _UNITS or unit[1].lower().startswith(_LONG_UNITS)):
-            return True
-    return False
+        if unit := _UNIT.match(text, position):
+            digits = number[1].lstrip("0") or "0"
+            if len(digits) > _MAX_INT64_DIGITS:
+                return None
+            name = unit[1].lower()
+            terms += [int(digits) * size for size, long, short in _UNITS if name in short or name.startswith(long)]
+    return sum(terms) if terms else None
+
+
+def _duration(text: str) -> bool:
+    return parse_duration(text) is not None
 
 
 _SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:")

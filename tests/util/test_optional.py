@@ -9,7 +9,6 @@ import pytest
 from minik8s.addons.ingress.gatewayapi import matching
 from minik8s.apimachinery import patterns
 from minik8s.apimachinery.cel import CompileError, Program
-from minik8s.apimachinery.cel.environment import Pool
 from minik8s.util import optional
 from minik8s.util.optional import Platform
 from tests.conftest import REPOSITORY
@@ -49,7 +48,7 @@ def test_a_source_install_on_musl_does_not_require_cel():
 @pytest.mark.parametrize(
     ("module", "use", "error"),
     [
-        ("cel_expr_python", lambda: Program("1 + 1", {}, Pool()), CompileError),
+        ("cel_expr_python", lambda: Program("1 + 1", {}), CompileError),
         ("re2", lambda: patterns.matcher("never compiled before"), patterns.PatternError),
         ("re2", lambda: matching._pattern("a+"), matching.Unsupported),
     ],

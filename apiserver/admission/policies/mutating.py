@@ -9,6 +9,7 @@ from minik8s.apimachinery.apply.shape import DEDUCE, LEAF, Shape, shape_of
 from minik8s.apimachinery.apply.validate import TypedError, check
 from minik8s.apimachinery.cel import Budget, EvaluationError, OutOfBudget
 from minik8s.apimachinery.cel.mutation import to_json, type_name_errors
+from minik8s.apimachinery.cel.values import Struct
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import PatchError, json_patch
 from minik8s.apimachinery.schema import Schema
@@ -30,13 +31,17 @@ class Mutation:
         result = self._expression.evaluate(values, budget)
         try:
             if self.is_json_patch:
-                return _apply_json_patch(shown, [_operation(step, budget) for step in result])
+                return _apply_json_patch(shown, _operations(result, budget))
+            if not isinstance(result, dict):
+                raise EvaluationError("unsupported return type from ApplyConfiguration expression")
             _check_type_names(result, budget)
             type_meta = {name: shown[name] for name in ("apiVersion", "kind") if name in shown}
             config = {**to_json(result, budget), **type_meta}
         except OutOfBudget:
             raise OutOfBudget(OUT_OF_BUDGET) from None
         try:
+            if path := next(_null_paths(result), None):
+                raise EvaluationError(f"failed to convert patch object to typed object: {path}: null is not allowed")
             return _apply_configuration(shown, config, schema)
         except EvaluationError as error:
             raise EvaluationError(f"error applying patch: {error}") from None
@@ -48,6 +53,12 @@ def _check_type_names(result: Any, budget: Budget) -> None:
 
 
 # --- JSONPatch ----------------------------------------------------------------------------------------------------
+
+
+def _operations(result: Any, budget: Budget) -> list[Object]:
+    if not isinstance(result, list) or not all(isinstance(step, dict) for step in result):
+        raise EvaluationError("type mismatch: JSONPatchType.expression should evaluate to array of JSONPatch")
+    return [_operation(step, budget) for step in result]
 
 
 def _operation(step: Any, budget: Budget) -> Object:
@@ -91,6 +102,18 @@ def _apply_configuration(obj: Object, config: Object, schema: Schema | None) -> 
     except ElementError as error:
         raise EvaluationError(f"failed to merge patch: {error}") from None
     return merged
+
+
+def _null_paths(value: Any, path: str = "") -> Iterator[str]:
+    """Yield the paths of the nulls in an apply configuration, which upstream cannot convert."""
+    if value is None:
+        yield path
+    elif isinstance(value, Struct):
+        for name, item in value.items():
+            yield from _null_paths(item, f"{path}.{name}")
+    elif isinstance(value, list | dict):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _null_paths(item, f"{path}[{key}]")
 
 
 def _atomic_paths(value: Any, shape: Shape, path: str = "") -> Iterator[str]:

@@ -72,9 +72,7 @@ class _MutationRun:
         policy = self._invocation.policy
         values = await self._values()
         try:
-            if not await self._authorizer.resolve(
-                lambda: policy.conditions.hold(policy.with_variables(values, Budget()))
-            ):
+            if not await self._authorizer.resolve(lambda: policy.matches(values)):
                 return None
         except EvaluationError as error:
             self.failures.append(str(error))
@@ -109,7 +107,10 @@ class _MutationRun:
         if jsonvalue.equal(document, values["object"]):
             return False
         if attributes.operation == "CONNECT":
-            raise EvaluationError("attempted to modify the object, which is not supported for this operation")
+            raise EvaluationError(
+                "attempted to modify the options of a connection, which this cluster does not support: deny the "
+                "request with a validating policy instead, or remove CONNECT from the policy's rules"
+            )
         new = await to_storage_version(self._policies.context, row, attributes, document, strict=mutation.is_json_patch)
         if jsonvalue.equal(new, obj):
             return False

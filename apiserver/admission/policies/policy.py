@@ -8,7 +8,7 @@ from typing import Any
 from minik8s.apimachinery.cel import Budget, EvaluationError, OutOfBudget
 from minik8s.apimachinery.cel.errors import Failure
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission.expressions import Expression, MatchConditions, Scope, scope_of
+from minik8s.apiserver.admission.expressions import Expression, MatchConditions, Scope, for_match_conditions, scope_of
 from minik8s.apiserver.admission.matching import of_resources
 
 
@@ -48,15 +48,16 @@ class Policy:
         self.param_kind: Object | None = spec.get("paramKind")
         self.criteria = of_resources(spec.get("matchConstraints"))
         scope = scope_of(spec)
-        self._variables = {
-            variable["name"]: Expression(variable["expression"], scope, before=index)
-            for index, variable in enumerate(spec.get("variables") or ())
-        }
-        self.conditions = MatchConditions(spec.get("matchConditions") or (), scope)
+        self._variables = {variable["name"]: scope.add_variable(variable) for variable in spec.get("variables") or ()}
+        self._conditions = MatchConditions(spec.get("matchConditions") or (), scope)
         self.compile(spec, scope)
 
     def compile(self, spec: Object, scope: Scope) -> None:
-        """Compile the expressions specific to the subclass. Do not keep ``scope``, which is large."""
+        """Compile the expressions specific to the subclass."""
+
+    def matches(self, values: Mapping[str, Any]) -> bool:
+        """Return whether the policy's match conditions hold. Raises EvaluationError."""
+        return self._conditions.hold(self.with_variables(for_match_conditions(values), Budget()))
 
     def with_variables(self, values: Mapping[str, Any], budget: Budget) -> dict[str, Any]:
         """Return the CEL variable values with the policy's own ``variables`` added."""

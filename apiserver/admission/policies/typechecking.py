@@ -8,8 +8,10 @@ asynchronously in the controller manager (``policy/validating/typechecking.go``)
 from itertools import product, starmap
 from typing import Final
 
+from minik8s.apimachinery.cel.schemas import schema_type
+from minik8s.apimachinery.cel.types import DYN, CelType
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.resources import Resource, lookup
+from minik8s.apimachinery.resources import Resource, by_kind, lookup
 from minik8s.apimachinery.schema.definitions import Schema, schema_for
 from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.admission.expressions import Expression, Scope
@@ -26,9 +28,7 @@ _ANY: Final[Object] = {"x-kubernetes-int-or-string": True}
 
 def expression_warnings(spec: Object) -> list[Object]:
     """Return the ``expressionWarnings`` for a policy whose expressions compile."""
-    variables = tuple(variable["name"] for variable in spec.get("variables") or ())
-    with_params = spec.get("paramKind") is not None
-    scopes = {kind: _typed_scope(schema_for(kind), variables, with_params) for kind in _kinds(spec)}
+    scopes = {kind: _typed_scope(kind, spec) for kind in _kinds(spec)}
     warnings: list[Object] = []
     for index, validation in enumerate(spec.get("validations") or ()):
         for field in ("expression", "messageExpression"):
@@ -38,9 +38,20 @@ def expression_warnings(spec: Object) -> list[Object]:
     return warnings
 
 
+def _typed_scope(kind: Resource, spec: Object) -> Scope:
+    params = None
+    if param_kind := spec.get("paramKind"):
+        row = by_kind(param_kind["apiVersion"], param_kind["kind"])
+        params = DYN if row is None else _type_of(schema_for(row), row.kind)
+    scope = Scope(stored=False, params=params, obj=_type_of(schema_for(kind), kind.kind))
+    for variable in spec.get("variables") or ():
+        scope.add_variable(variable)
+    return scope
+
+
 @expiring_cache(_MAX_KINDS)
-def _typed_scope(schema: Schema, variables: tuple[str, ...], params: bool) -> Scope:
-    return Scope(variables, params=params, schema=json_schema(schema, ()))
+def _type_of(schema: Schema, name: str) -> CelType:
+    return schema_type(json_schema(schema, ()), name) or DYN
 
 
 def _warning(text: str, scopes: dict[Resource, Scope]) -> str:

@@ -4,8 +4,9 @@ from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
 from minik8s.apimachinery.cel import Budget, EvaluationError, OutOfBudget
+from minik8s.apimachinery.cel.types import BOOL, NULL, STRING
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission.expressions import Expression, Scope
+from minik8s.apiserver.admission.expressions import Expression, Scope, without_authorizer
 from minik8s.apiserver.admission.policies.policy import Policy
 
 _MAX_MESSAGE: Final = 5 * 1024
@@ -13,18 +14,22 @@ _MAX_ANNOTATION: Final = 10 * 1024
 
 
 class Denial(NamedTuple):
-    """A failed validation. ``place`` is its index in the policy; ``reason`` is empty if evaluating it failed."""
+    """A failed validation. ``place`` is its index in the policy; ``reason`` is empty if evaluating it failed.
+
+    A failed audit annotation ``is_unconditional``: it rejects the request whatever the binding's actions are.
+    """
 
     message: str
     reason: str = ""
     place: int = 0
+    is_unconditional: bool = False
 
 
 class Validation:
     def __init__(self, validation: Object, scope: Scope) -> None:
-        self.expression = Expression(validation["expression"], scope, "bool")
+        self.expression = Expression(validation["expression"], scope, BOOL)
         message = validation.get("messageExpression")
-        self._message_expression = Expression(message, scope, "string", authorizer=False) if message else None
+        self._message_expression = Expression(message, scope, STRING, authorizer=False) if message else None
         self._message: str = (validation.get("message") or "").strip()
         self.reason: str = validation.get("reason") or "Invalid"
 
@@ -49,7 +54,7 @@ class ValidatingPolicy(Policy):
     def compile(self, spec: Object, scope: Scope) -> None:
         self._validations = [Validation(validation, scope) for validation in spec.get("validations") or ()]
         self._annotations = [
-            (annotation["key"], Expression(annotation["valueExpression"], scope, "string", "null_type"))
+            (annotation["key"], Expression(annotation["valueExpression"], scope, STRING, NULL))
             for annotation in spec.get("auditAnnotations") or ()
         ]
 
@@ -57,12 +62,14 @@ class ValidatingPolicy(Policy):
         """Evaluate the policy for a request and return its denials and audit annotations."""
         budget = Budget()
         variables = self.with_variables(values, budget)
+        reporting = without_authorizer(values)
+        for_messages = self.with_variables(reporting, budget)
         try:
-            if not self.conditions.hold(variables):
+            if not self.matches(values):
                 return [], {}
-            results = (self._denial(index, variables, budget) for index in range(len(self._validations)))
+            results = (self._denial(index, variables, for_messages, budget) for index in range(len(self._validations)))
             denials = [denial for denial in results if denial is not None]
-            annotations, annotation_failures = self._audit_annotations(variables, Budget())
+            annotations, annotation_failures = self._audit_annotations(reporting)
         except EvaluationError as error:  # a match condition failed, or the cost budget is exhausted
             return self._failure_denials(str(error)), {}
         return denials + annotation_failures, annotations
@@ -71,7 +78,9 @@ class ValidatingPolicy(Policy):
         """Return the denial for an evaluation error, or none if the ``failurePolicy`` is ``Ignore``."""
         return [] if self.ignores_failures else [Denial(message, place=place)]
 
-    def _denial(self, place: int, values: Mapping[str, Any], budget: Budget) -> Denial | None:
+    def _denial(
+        self, place: int, values: Mapping[str, Any], for_messages: Mapping[str, Any], budget: Budget
+    ) -> Denial | None:
         validation = self._validations[place]
         try:
             if validation.expression.evaluate(values, budget) is True:
@@ -80,9 +89,11 @@ class ValidatingPolicy(Policy):
             raise
         except EvaluationError as error:
             return next(iter(self._failure_denials(str(error), place)), None)
-        return Denial(validation.message(values, budget), validation.reason, place)
+        return Denial(validation.message(for_messages, budget), validation.reason, place)
 
-    def _audit_annotations(self, values: Mapping[str, Any], budget: Budget) -> tuple[dict[str, str], list[Denial]]:
+    def _audit_annotations(self, values: Mapping[str, Any]) -> tuple[dict[str, str], list[Denial]]:
+        budget = Budget()
+        values = self.with_variables(values, budget)
         annotations: dict[str, str] = {}
         failures: list[Denial] = []
         for key, expression in self._annotations:
@@ -91,7 +102,7 @@ class ValidatingPolicy(Policy):
             except OutOfBudget:
                 raise
             except EvaluationError as error:
-                failures += self._failure_denials(str(error))
+                failures += [] if self.ignores_failures else [Denial(str(error), is_unconditional=True)]
                 continue
             if isinstance(value, str) and value.strip():
                 annotations[f"{self.name}/{key}"] = value.strip()[:_MAX_ANNOTATION]

@@ -47,6 +47,8 @@ def _apply_actions(
 ) -> list[tuple[str, Denial]]:
     """Apply a binding's ``validationActions`` to a policy's result, and return the denials that reject the request."""
     source = _describe(policy, binding)
+    unconditional = [denial for denial in denials if denial.is_unconditional]
+    denials = [denial for denial in denials if not denial.is_unconditional]
     if "Warn" in binding.actions:
         attributes.warnings += [f"Validation failed for {source}: {denial.message}" for denial in denials]
     if "Audit" in binding.actions:
@@ -57,7 +59,8 @@ def _apply_actions(
         # With parameters, or several bindings, there may be several values.
         if existing is None or value not in existing.split(", "):
             attributes.annotations[key] = value if existing is None else f"{existing}, {value}"
-    return [(source, denial) for denial in denials] if "Deny" in binding.actions else []
+    rejecting = denials + unconditional if "Deny" in binding.actions else unconditional
+    return [(source, denial) for denial in rejecting]
 
 
 def _audit_value(policy: ValidatingPolicy, binding: Binding, denial: Denial) -> str:

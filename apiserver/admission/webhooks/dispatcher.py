@@ -17,7 +17,7 @@ from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import new_uid
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.admission.chain import Attributes
-from minik8s.apiserver.admission.expressions import values_of
+from minik8s.apiserver.admission.expressions import for_match_conditions, values_of
 from minik8s.apiserver.admission.reinvocation import reinvocation_context
 from minik8s.apiserver.admission.webhooks import audit_annotations, review
 from minik8s.apiserver.admission.webhooks.hooks import Hook
@@ -110,8 +110,9 @@ class WebhookDispatcher:
         obj, old = await versioned_objects(self._context, row, attributes)
         conditions = hook.conditions
         authorizer = self._context.authorizer
+        values = for_match_conditions(values_of(attributes, row, obj, old, authorizer))
         try:
-            holds = await authorizer.resolve(lambda: conditions.hold(values_of(attributes, row, obj, old, authorizer)))
+            holds = await authorizer.resolve(lambda: conditions.hold(values))
         except EvaluationError as error:
             if hook.ignores_failures:
                 return None

@@ -9,7 +9,6 @@ from minik8s.apimachinery.cel.costs import MAX_REQUEST, MOST, estimate_cost, sha
 from minik8s.apimachinery.errors import FieldError, forbidden_field
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
-from minik8s.apiserver.extensions.rules.rule import declared
 from minik8s.apiserver.extensions.rules.validator import RULES, RuleNode
 
 _RULE_LIMIT: Final = 10_000_000
@@ -50,12 +49,11 @@ class Costs:
             if rule.error or size is None:
                 yield []
                 continue
-            variables = declared(source, place.type)
             field_path = path.field(RULES).item(index)
-            cost = estimate_cost(source["rule"], variables, place.pool, size)
+            cost = estimate_cost(source["rule"], rule.variables, size)
             errors = self._check_cost("rule", times(cost, count or 0), field_path)
             if (message := source.get("messageExpression")) and not rule.message_error:
-                message_cost = estimate_cost(message, variables, place.pool, size)
+                message_cost = estimate_cost(message, rule.variables, size)
                 errors += self._check_cost("messageExpression", message_cost, field_path)
             yield errors
 

@@ -1,10 +1,11 @@
 """Compiles and evaluates one CEL rule of ``x-kubernetes-validations``."""
 
+from contextlib import suppress
 from typing import Any, Final
 
-from minik8s.apimachinery.cel.environment import Pool
 from minik8s.apimachinery.cel.errors import Budget, CompileError, EvaluationError, OutOfBudget
 from minik8s.apimachinery.cel.program import Program
+from minik8s.apimachinery.cel.types import BOOL, OPTIONAL, STRING, CelType, generic
 from minik8s.apimachinery.cel.values import NO_SUCH_OVERLOAD
 from minik8s.apimachinery.errors import OMITTED, FieldError, duplicate, forbidden_field, invalid_value, required
 from minik8s.apimachinery.meta import Object
@@ -15,33 +16,36 @@ _MAX_MESSAGE: Final = 5 * 1024
 
 
 class Rule:
-    """One compiled CEL rule. ``kind`` is the type of ``self``; ``error`` and ``message_error`` are compile errors."""
+    """One compiled CEL rule. ``kind`` is the type of ``self``; ``error`` and ``message_error`` are compile errors.
 
-    def __init__(self, schema: Object, rule: Object, kind: str, pool: Pool) -> None:
+    A rule of a stored CRD may have such an error, and is still evaluated if that is possible.
+    """
+
+    def __init__(self, schema: Object, rule: Object, kind: CelType) -> None:
         self._source = rule
         self.optional: bool = rule.get("optionalOldSelf") is True
-        variables = declared(rule, kind)
-        self.error = ""
-        self.message_error = ""
-        self._program: Program | None = None
-        self._message: Program | None = None
+        self.variables = {"self": kind, "oldSelf": generic(OPTIONAL, kind) if self.optional else kind}
         self._path = _path(schema, rule.get("fieldPath") or "")
-        try:
-            self._program = Program(rule["rule"], variables, pool)
-            if self._program.type != "bool":
-                self.error = "cel expression must evaluate to a bool"
-        except CompileError as error:
-            self.error = f"compilation failed: {error}"
-        if rule.get("messageExpression") and not self.error:
-            self._compile_message(rule["messageExpression"], variables, pool)
+        self._program, self.error = self._compile(rule["rule"])
+        if self._program and not self.error and self._program.type != BOOL:
+            self.error = "cel expression must evaluate to a bool"
+        self._message: Program | None = None
+        self.message_error = ""
+        if rule.get("messageExpression"):
+            self._message, error = self._compile(rule["messageExpression"])
+            if self._message and not error and self._message.type != STRING:
+                error = "must evaluate to a string"
+            if error and not self.error:
+                self.message_error = f"messageExpression {error.removeprefix('program ')}"
 
-    def _compile_message(self, expression: str, variables: dict[str, str], pool: Pool) -> None:
+    def _compile(self, expression: str) -> tuple[Program | None, str]:
         try:
-            self._message = Program(expression, variables, pool)
-            if self._message.type != "string":
-                self.message_error = "messageExpression must evaluate to a string"
+            return Program(expression, self.variables), ""
         except CompileError as error:
-            self.message_error = f"messageExpression compilation failed: {error}"
+            problem = f"{error.stage} failed: {error}"
+        with suppress(CompileError):
+            return Program(expression, self.variables, stored=True), problem
+        return None, problem
 
     @property
     def uses_old(self) -> bool:
@@ -60,7 +64,7 @@ class Rule:
         ``error`` is None if the rule holds. ``evaluated`` is False if the error is a failure to compile or evaluate
         the rule, rather than a violation of it. Raise OutOfBudget if the cost budget runs out.
         """
-        if self.error or self._program is None:
+        if self._program is None:
             return invalid_value(path, kind, f"rule compile error: {self.error}"), False
         try:
             if self._program.evaluate(values, budget) is True:
@@ -77,7 +81,7 @@ class Rule:
 
     def _violation_message(self, values: Object, budget: Budget) -> str:
         """Return the violation message: from ``messageExpression``, else ``message``, else the rule's text."""
-        if self._message is not None and not self.message_error:
+        if self._message is not None:
             try:
                 text = str(self._message.evaluate(values, budget)).strip()
             except OutOfBudget:
@@ -98,11 +102,6 @@ class Rule:
         if reason == "FieldValueDuplicate":
             return duplicate(field_path, bad_value)
         return invalid_value(field_path, bad_value, detail)
-
-
-def declared(rule: Object, kind: str) -> dict[str, str]:
-    """Return the CEL types of ``self`` and ``oldSelf`` for a rule on a value of type ``kind``."""
-    return {"self": kind, "oldSelf": "dyn" if rule.get("optionalOldSelf") else kind}
 
 
 def _path(schema: Object, path: str) -> str:

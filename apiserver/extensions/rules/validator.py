@@ -1,17 +1,18 @@
 """Evaluates all CEL rules of a schema against a custom resource.
 
 A rule that uses ``oldSelf`` runs only where the old value is known: for a field, or for an item of a map-type list
-with the same keys. Failures of other rules are ignored for values that an update leaves unchanged.
+with the same keys. Failures of other rules are only warnings for values that an update leaves unchanged.
 """
 
+from collections import deque
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 import orjson
 
-from minik8s.apimachinery.cel.environment import Pool
 from minik8s.apimachinery.cel.errors import Budget, OutOfBudget
-from minik8s.apimachinery.cel.schemas import Types, as_resource, view
+from minik8s.apimachinery.cel.schemas import as_resource, schema_type, view
+from minik8s.apimachinery.cel.types import DYN
 from minik8s.apimachinery.cel.values import NONE, Optional
 from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
@@ -23,41 +24,39 @@ from minik8s.apiserver.extensions.schema.ratcheting import CorrelatedObject
 from minik8s.util.preemption import checkpoint
 
 RULES: Final = "x-kubernetes-validations"
+#: How many updates may be between their validation and their warnings at once.
+_MAX_PENDING: Final = 64
 
 
 class RuleNode:
     """The CEL rules of one schema node and its children, compiled on first use."""
 
-    def __init__(self, schema: Object, ruled: Object, types: Types, resource: bool) -> None:
+    def __init__(self, schema: Object, ruled: Object, resource: bool) -> None:
         """Collect the CEL rules in ``ruled``, which is ``schema`` itself or one entry of its ``allOf``. ``resource`` is
         true if the schema describes a whole Kubernetes object, top-level or embedded.
         """
         self.kind: str = schema.get("type") or ""
         self.schema = as_resource(schema) if resource else schema
         self.ruled: list[Object] = ruled.get(RULES) or []
-        self.type = (types.register(self.schema) or "dyn") if self.ruled else ""
-        self._types = types
+        self.type = schema_type(self.schema, "selfType") if self.ruled else None
+        """The type of ``self``. None if there are no rules, or if rules cannot access the node's values."""
         self._compiled: list[Rule] | None = None
         self._view = view(self.schema) if self.ruled else None
         properties = schema.get("properties") or {}
         self.fields = {
-            name: _rule_node(properties[name], child, types)
+            name: _rule_node(properties[name], child)
             for name, child in (ruled.get("properties") or {}).items()
             if name in properties and has_rules(child)
         }
-        self.items = _child_node(schema.get("items"), ruled.get("items"), types)
-        self.extra = _child_node(schema.get("additionalProperties"), ruled.get("additionalProperties"), types)
-        self.also = [RuleNode(schema, part, types, resource) for part in ruled.get("allOf") or () if has_rules(part)]
+        self.items = _child_node(schema.get("items"), ruled.get("items"))
+        self.extra = _child_node(schema.get("additionalProperties"), ruled.get("additionalProperties"))
+        self.also = [RuleNode(schema, part, resource) for part in ruled.get("allOf") or () if has_rules(part)]
 
     @property
     def rules(self) -> list[Rule]:
         if self._compiled is None:
-            self._compiled = [Rule(self.schema, rule, self.type, self.pool) for rule in self.ruled]
+            self._compiled = [Rule(self.schema, rule, self.type or DYN) for rule in self.ruled]
         return self._compiled
-
-    @property
-    def pool(self) -> Pool:
-        return self._types.pool
 
     def variables(self, value: Any, old: Any) -> tuple[Object, Object]:
         """Return two mappings of the CEL variables ``self`` and ``oldSelf``.
@@ -76,16 +75,16 @@ class RuleNode:
 def root_node(encoded_schema: bytes) -> RuleNode:
     """Return a schema's rules. They are kept briefly, so that objects use what was compiled to validate their CRD."""
     schema = orjson.loads(encoded_schema)
-    return RuleNode(schema, schema, Types(), resource=True)
+    return RuleNode(schema, schema, resource=True)
 
 
-def _rule_node(schema: Object, ruled: Object, types: Types) -> RuleNode:
-    return RuleNode(schema, ruled, types, schema.get("x-kubernetes-embedded-resource") is True)
+def _rule_node(schema: Object, ruled: Object) -> RuleNode:
+    return RuleNode(schema, ruled, schema.get("x-kubernetes-embedded-resource") is True)
 
 
-def _child_node(schema: Any, ruled: Any, types: Types) -> RuleNode | None:
+def _child_node(schema: Any, ruled: Any) -> RuleNode | None:
     are_schemas = isinstance(schema, dict) and isinstance(ruled, dict)
-    return _rule_node(schema, ruled, types) if are_schemas and has_rules(ruled) else None
+    return _rule_node(schema, ruled) if are_schemas and has_rules(ruled) else None
 
 
 def has_rules(schema: Object) -> bool:
@@ -105,20 +104,31 @@ class Rules:
     def __init__(self, schema: Object) -> None:
         self.root = root_node(orjson.dumps(schema))
         self._node = Node(schema)
+        self._pending: deque[tuple[Object, list[FieldError]]] = deque(maxlen=_MAX_PENDING)
 
     def validate(self, obj: Object, old: Object | None = None) -> list[FieldError]:
         """Return the rule violations of an object, evaluated within one request's cost budget."""
         before = CorrelatedObject.of_resource(self._node, obj, old) if old is not None else None
-        return evaluate_rules(self.root, obj, Path(), Budget(), before)
+        ratcheted: list[FieldError] = []
+        errors = evaluate_rules(self.root, obj, Path(), Budget(), OldValue(before, ratcheted))
+        if ratcheted and not errors:
+            self._pending.append((obj, ratcheted))
+        return errors
+
+    def take_warnings(self, obj: Object) -> list[str]:
+        """Return, once, the violations that ``validate`` just allowed in this very object as they were not new."""
+        for index, (validated, ratcheted) in enumerate(self._pending):
+            if validated is obj:
+                del self._pending[index]
+                return [f"{error.field}: {error.body}" for error in ratcheted]
+        return []
 
 
-def evaluate_rules(
-    place: RuleNode, value: Any, path: Path, budget: Budget, before: CorrelatedObject | None = None
-) -> list[FieldError]:
+def evaluate_rules(place: RuleNode, value: Any, path: Path, budget: Budget, old: "OldValue") -> list[FieldError]:
     """Return a value's violations of the rules at a schema node and below it."""
     errors: list[FieldError] = []
     try:
-        for error in _validate(place, value, _OldValue(before), path, budget):
+        for error in _validate(place, value, old, path, budget):
             errors.append(error)  # errors found before the budget ran out are kept
     except _Exhausted as exhausted:
         errors.append(exhausted.error)
@@ -135,16 +145,22 @@ class _Exhausted(Exception):
         self.error = error
 
 
-class _OldValue:
+class OldValue:
     """Gives CEL validation the value that a field or list item had before an update, and tells whether it is unchanged.
 
     A value that cannot be matched to an old one counts as unchanged if the nearest enclosing value that can be
-    matched is unchanged.
+    matched is unchanged. ``ratcheted`` collects the violations of unchanged values. Without it, none is allowed.
     """
 
-    __slots__ = ("_correlated", "_enclosing")
+    __slots__ = ("_correlated", "_enclosing", "ratcheted")
 
-    def __init__(self, correlated: CorrelatedObject | None, enclosing: CorrelatedObject | None = None) -> None:
+    def __init__(
+        self,
+        correlated: CorrelatedObject | None,
+        ratcheted: list[FieldError] | None = None,
+        enclosing: CorrelatedObject | None = None,
+    ) -> None:
+        self.ratcheted = ratcheted
         self._correlated = correlated
         self._enclosing = enclosing
 
@@ -157,14 +173,22 @@ class _OldValue:
         nearest = self._correlated or self._enclosing
         return nearest is not None and nearest.same(nearest.new)
 
-    def field(self, name: str, value: Any) -> "_OldValue":
-        return self if self._correlated is None else _OldValue(self._correlated.field(name, value), self._correlated)
+    def field(self, name: str, value: Any) -> "OldValue":
+        return (
+            self
+            if self._correlated is None
+            else OldValue(self._correlated.field(name, value), self.ratcheted, self._correlated)
+        )
 
-    def item(self, index: int, value: Any) -> "_OldValue":
-        return self if self._correlated is None else _OldValue(self._correlated.item(index, value), self._correlated)
+    def item(self, index: int, value: Any) -> "OldValue":
+        return (
+            self
+            if self._correlated is None
+            else OldValue(self._correlated.item(index, value), self.ratcheted, self._correlated)
+        )
 
 
-def _validate(node: RuleNode, value: Any, old_value: _OldValue, path: Path, budget: Budget) -> Iterator[FieldError]:
+def _validate(node: RuleNode, value: Any, old_value: OldValue, path: Path, budget: Budget) -> Iterator[FieldError]:
     checkpoint()
     if value is None:
         return
@@ -185,7 +209,7 @@ def _validate(node: RuleNode, value: Any, old_value: _OldValue, path: Path, budg
 
 
 def _evaluate_node_rules(
-    node: RuleNode, value: Any, old_value: _OldValue, path: str, budget: Budget
+    node: RuleNode, value: Any, old_value: OldValue, path: str, budget: Budget
 ) -> Iterator[FieldError]:
     old = old_value.old
     plain, optional = node.variables(value, old)
@@ -202,6 +226,7 @@ def _evaluate_node_rules(
             raise _Exhausted(invalid_value(path, node.kind, detail)) from None
         if error is None:
             continue
-        is_ratcheted = evaluated and not rule.uses_old and old_value.same
-        if not is_ratcheted:
+        if old_value.ratcheted is not None and evaluated and not rule.uses_old and old_value.same:
+            old_value.ratcheted.append(error)
+        else:
             yield error

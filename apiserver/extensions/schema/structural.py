@@ -102,6 +102,10 @@ class Structural:
             errors = violations(status, obj["status"], correlated, under="status")
         return self._add_rule_errors(errors + self._duplicate_errors(obj, old), obj, old)
 
+    def take_warnings(self, obj: Object) -> list[str]:
+        """Return the violations of CEL rules that the validation of this update allowed, as they were not new."""
+        return self.rules.take_warnings(obj) if self.rules else []
+
     def _add_rule_errors(self, errors: list[FieldError], obj: Object, old: Object | None) -> list[FieldError]:
         """Return ``errors`` plus the object's violations of CEL rules.
 

@@ -4,51 +4,41 @@ An attribute without a domain belongs to its driver's domain. Looking up an unkn
 error.
 """
 
-from functools import cache
 from typing import Any, Final
 
-from minik8s.apimachinery import quantity
-from minik8s.apimachinery.cel.environment import Pool
+from minik8s.apimachinery.cel.environment import Dialect
 from minik8s.apimachinery.cel.errors import Budget, CompileError, EvaluationError, Failure, NoSuchKey
+from minik8s.apimachinery.cel.library.quantities import parse_quantity
 from minik8s.apimachinery.cel.library.versions import parse
 from minik8s.apimachinery.cel.program import Program
-from minik8s.apimachinery.cel.schemas import Types
+from minik8s.apimachinery.cel.types import BOOL, DYN, STRING, object_type, parse_type
 from minik8s.apimachinery.cel.values import named
 from minik8s.apimachinery.meta import Object
 
-_BY_DOMAIN: Final[Object] = {"type": "object", "additionalProperties": {"x-kubernetes-int-or-string": True}}
-_DEVICE: Final[Object] = {
-    "type": "object",
-    "properties": {
-        "driver": {"type": "string"},
-        "attributes": _BY_DOMAIN,
-        "capacity": _BY_DOMAIN,
-        "allowMultipleAllocations": {"type": "boolean"},
+_DEVICE: Final = object_type(
+    "kubernetes.DRADevice",
+    {
+        "driver": STRING,
+        "attributes": parse_type("map<string,map<string,dyn>>"),
+        "capacity": parse_type("map<string,map<string,kubernetes.Quantity>>"),
+        "allowMultipleAllocations": BOOL,
     },
-}
+)
 _HINT = (
     "consider using CEL optional chaining (.? followed by orValue()) "
     "or guarding the check with has() for optional fields"
 )
 
 
-@cache
-def _environment() -> tuple[str, Pool]:
-    """Return the CEL type name of ``device``, and the pool that declares it."""
-    types = Types()
-    return types.register(_DEVICE), Pool(types.descriptors(), bindings=True)
-
-
 class Selector:
     """A compiled device selector. The constructor raises CompileError with upstream's message."""
 
-    def __init__(self, expression: str) -> None:
-        device_type, pool = _environment()
+    def __init__(self, expression: str, *, stored: bool = True) -> None:
         try:
-            self._program = Program(expression, {"device": device_type}, pool)
+            self._program = Program(expression, {"device": _DEVICE}, Dialect.DEVICES, stored=stored)
         except CompileError as error:
-            raise CompileError(f"compilation failed: {error}") from None
-        if self._program.type not in ("bool", "dyn"):
+            raise CompileError(f"{error.stage} failed: {error}") from None
+        if not stored and self._program.type not in (BOOL, DYN):
             raise CompileError(f"must evaluate to bool or the unknown type, not {self._program.type}")
 
     def matches(self, seen: Object, budget: Budget) -> bool:
@@ -67,7 +57,7 @@ class Selector:
 def selector_error(expression: str) -> str:
     """Return the compile error of a selector expression, or "" if it is valid."""
     try:
-        Selector(expression)
+        Selector(expression, stored=False)
     except CompileError as error:
         return str(error)
     return ""
@@ -92,7 +82,7 @@ def device_variable(driver: str, device: Object) -> Object:
         attributes.setdefault(domain or driver, {})[short_name] = _attribute_value(attribute)
     for name, amount in (device.get("capacity") or {}).items():
         domain, _, short_name = name.rpartition("/")
-        capacity.setdefault(domain or driver, {})[short_name] = quantity.parse(str(amount["value"]))
+        capacity.setdefault(domain or driver, {})[short_name] = parse_quantity(str(amount["value"]))
     is_shareable = bool(device.get("allowMultipleAllocations"))
     return {"driver": driver, "attributes": attributes, "capacity": capacity, "allowMultipleAllocations": is_shareable}
 

@@ -18,6 +18,14 @@ CALL_LIMIT = 1_000_000
 class CompileError(ValueError):
     """The expression is invalid. The message gives the location in upstream's format."""
 
+    stage = "compilation"
+
+
+class InstantiationError(CompileError):
+    """The expression is well typed, but a constant in it is invalid, as in ``int("a")``."""
+
+    stage = "program instantiation"
+
 
 class EvaluationError(ValueError):
     """Evaluating the expression failed for the given variables."""

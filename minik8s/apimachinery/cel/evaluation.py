@@ -17,7 +17,18 @@ from minik8s.apimachinery.cel.environment import dispatch
 from minik8s.apimachinery.cel.errors import Failure, NoSuchKey
 from minik8s.apimachinery.cel.functions import Dispatch
 from minik8s.apimachinery.cel.tree import Call, Comprehension, Constant, ListOf, MapOf, Node, Select, StructOf, Variable
-from minik8s.apimachinery.cel.values import NAMES, NO_SUCH_OVERLOAD, Optional, Struct, Type, UInt, has_key
+from minik8s.apimachinery.cel.values import (
+    NAMES,
+    NO_SUCH_OVERLOAD,
+    Invalid,
+    Optional,
+    Struct,
+    Type,
+    UInt,
+    find,
+    has_key,
+    list_index,
+)
 from minik8s.util.preemption import checkpoint
 
 Frame = list[Any]
@@ -32,7 +43,6 @@ _STRUCT_COST = 40
 _FAILURE_STEPS = 5
 #: What an iteration of ``all`` and of ``exists`` costs upstream, which reads and tests an accumulator.
 _ITERATION_COSTS = {"_&&_": 3, "_||_": 4}
-_FREE_CALLS = ("or", "orValue")
 _CONVERSIONS = ("bool", "double", "duration", "int", "timestamp", "uint")
 _SET_TYPES = (str, int, UInt, float)
 _TYPES = {name: Type(name) for name in {*NAMES.values()}}
@@ -115,12 +125,16 @@ class _Builder:
             return _presence(operand, field), cost
 
         def run(frame: Frame) -> Any:
+            value = operand(frame)
             try:
-                return operand(frame)[field]
-            except KeyError:
+                selected = value[field]
+            except (KeyError, TypeError):
+                if isinstance(value, list):
+                    list_index(field)  # raises the error for lists
                 raise NoSuchKey(f"no such key: {field}") from None
-            except TypeError:
-                raise Failure(NO_SUCH_OVERLOAD) from None
+            if type(selected) is Invalid:
+                raise Failure(selected.reason)
+            return selected
 
         return run, cost + 1
 
@@ -140,7 +154,7 @@ class _Builder:
                 element = run(frame)
                 if index not in optional:
                     values.append(element)
-                elif element.present:
+                elif _is_present(element):
                     values.append(element.value)
             return values
 
@@ -160,7 +174,7 @@ class _Builder:
             mapping: dict[Any, Any] = {}
             for key, value, optional in runs:
                 item = value(frame)
-                if optional and not item.present:
+                if optional and not _is_present(item):
                     continue
                 mapping[_new_key(mapping, key(frame))] = item.value if optional else item
             return mapping
@@ -175,15 +189,18 @@ class _Builder:
     def call(self, node: Call) -> Piece:
         if compile_operator := _SHORT_CIRCUITING.get(node.function):
             return compile_operator(self, *node.arguments)
+        if node.function == "@in" and node.arguments[1] == ListOf([], set()):
+            return (lambda _: False), 0  # upstream does not evaluate the left operand
         if node.function == "@in" and (members := _literal_set(node.arguments[1])):
             operand, cost = self.compile(node.arguments[0])
             return (lambda frame: type(value := operand(frame)) in _SET_TYPES and value in members), cost
         if (converted := _literal(node)) is not MISSING:
             return (lambda _: converted), 0
-        table = dispatch()[node.function]
+        # The sum of an empty list has the type that the checker found.
+        table = Dispatch(node.overloads) if node.function == "sum" and node.overloads else dispatch()[node.function]
         pieces = [self.compile(argument) for argument in node.arguments]
         runs = [run for run, _ in pieces]
-        cost = (0 if node.function in _FREE_CALLS else 1) + sum(cost for _, cost in pieces)
+        cost = 1 + sum(cost for _, cost in pieces)
         steps = table.base_cost - 1
         if len(runs) == 2 and not steps:
             return _binary(table, *runs), cost
@@ -227,6 +244,27 @@ class _Builder:
             if type(value) is not bool:
                 raise Failure(NO_SUCH_OVERLOAD)
             return value
+
+        return run, cost
+
+    def optional_or(self, left: Node, right: Node) -> Piece:
+        return self._fallback(left, right, unwrap=False)
+
+    def or_value(self, left: Node, right: Node) -> Piece:
+        return self._fallback(left, right, unwrap=True)
+
+    def _fallback(self, left: Node, right: Node, unwrap: bool) -> Piece:
+        """Compile ``or`` or ``orValue``, whose argument is evaluated only if the optional is empty."""
+        run_left, cost = self.compile(left)
+        run_right = _with_cost(self.compile(right))
+
+        def run(frame: Frame) -> Any:
+            optional = run_left(frame)
+            if type(optional) is not Optional:
+                return optional  # upstream passes any other value through
+            if not optional.present:
+                return run_right(frame)
+            return optional.value if unwrap else optional
 
         return run, cost
 
@@ -349,17 +387,19 @@ def _literal_set(node: Node) -> frozenset[Any]:
     return frozenset(values if is_set else ())
 
 
+def _is_present(entry: Any) -> bool:
+    """Report whether the entry of a literal that is marked with ``?`` has a value."""
+    if type(entry) is not Optional:
+        raise Failure(f"cannot initialize optional entry from non-optional value {entry}")
+    return entry.present
+
+
 def _presence(operand: Run, field: str) -> Run:
     """Compile ``has(operand.field)``."""
 
     def run(frame: Frame) -> bool:
         value = operand(frame)
-        if type(value) is Optional:
-            return value[field].present
-        try:
-            return field in value
-        except TypeError:
-            raise Failure(NO_SUCH_OVERLOAD) from None
+        return field in value if type(value) is dict else find(value, field).present
 
     return run
 
@@ -456,6 +496,8 @@ _SHORT_CIRCUITING: dict[str, Callable[..., Piece]] = {
     "_&&_": _Builder.logical_and,
     "_||_": _Builder.logical_or,
     "_?_:_": _Builder.choose,
+    "or": _Builder.optional_or,
+    "orValue": _Builder.or_value,
 }
 _COMPILERS: dict[type, Callable[[_Builder, Any], Piece]] = {
     Constant: lambda _, node: ((lambda _, value=node.value: value), 0),

@@ -2,14 +2,19 @@
 
 import math
 import re
-from datetime import UTC, datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 from minik8s.apimachinery.cel.values import Duration, Timestamp, duration, timestamp
 from minik8s.util.formats.duration import parse_nanoseconds
 
 _RFC3339 = re.compile(
-    r"(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))", re.ASCII
+    r"(\d{4})-(\d\d)-(\d\d)T(\d\d?):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))", re.ASCII
+).fullmatch
+_FLOAT = re.compile(
+    r"[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|(?P<hex>0x(?:[\da-f]+(?:\.[\da-f]*)?|\.[\da-f]+)p[+-]?\d+)"
+    r"|(?P<word>inf|infinity))|nan",
+    re.ASCII | re.IGNORECASE,
 ).fullmatch
 _MAX_DURATION_LENGTH = 100
 _ESCAPES = {ord(c): f"\\{e}" for c, e in zip('\a\b\f\n\r\t\v\\"', 'abfnrtv\\"', strict=True)}
@@ -33,6 +38,18 @@ def format_double(number: float) -> str:
     return f"{'-' if sign else ''}{mantissa}e{'-' if power < 0 else '+'}{abs(power):02d}"
 
 
+def parse_double(text: str) -> float | None:
+    """Parse a float as Go's ``ParseFloat`` does. Return None if it is invalid or too large."""
+    match = _FLOAT(text)
+    if not match:
+        return None
+    try:
+        number = float.fromhex(text) if match["hex"] else float(text)
+    except OverflowError:
+        return None
+    return number if match["word"] or not math.isinf(number) else None
+
+
 def parse_timestamp(text: str) -> Timestamp | None:
     """Parse an RFC 3339 timestamp. Return None if it is invalid."""
     match = _RFC3339(text)
@@ -40,24 +57,25 @@ def parse_timestamp(text: str) -> Timestamp | None:
         return None
     year, month, day, hour, minute, second = map(int, match.groups()[:6])
     fraction, sign, hours, minutes = match.groups()[6:]
-    zone = UTC
-    if sign:
-        offset = timedelta(hours=int(hours), minutes=int(minutes))
-        zone = timezone(offset if sign == "+" else -offset)
+    if sign and (int(hours) > 24 or int(minutes) > 60):  # Go's limits
+        return None
+    offset = int(f"{sign}1") * (int(hours) * 60 + int(minutes)) if sign else 0
     try:
-        moment = datetime(year, month, day, hour, minute, second, tzinfo=zone)
+        moment = datetime(year, month, day, hour, minute, second, tzinfo=UTC)
     except ValueError:
         return None
-    since_epoch = moment - _EPOCH
-    seconds = since_epoch // timedelta(seconds=1)
+    seconds = (moment - _EPOCH) // timedelta(seconds=1) - 60 * offset
     nanoseconds = int((fraction or "0")[:9].ljust(9, "0"))
-    return timestamp(seconds * 10**9 + nanoseconds)
+    return timestamp(seconds * 10**9 + nanoseconds, offset)
 
 
 def format_timestamp(moment: Timestamp) -> str:
-    """Format a timestamp as RFC 3339 in UTC, without trailing zeros in the fraction."""
+    """Format a timestamp as RFC 3339 with the offset that it was parsed with, and without trailing zeros."""
     fraction = f".{moment % 10**9:09d}".rstrip("0").rstrip(".")
-    return moment.datetime().strftime("%Y-%m-%dT%H:%M:%S").rjust(19, "0") + fraction + "Z"
+    hours, minutes = divmod(abs(moment.offset), 60)
+    zone = f"{'-' if moment.offset < 0 else '+'}{hours:02d}:{minutes:02d}" if moment.offset else "Z"
+    local = timestamp(moment + moment.offset * 60 * 10**9).datetime()
+    return local.strftime("%Y-%m-%dT%H:%M:%S").rjust(19, "0") + fraction + zone
 
 
 def parse_duration(text: str) -> Duration | None:

@@ -1,47 +1,31 @@
-"""Map OpenAPI schemas to CEL types.
-
-Objects are declared to the type checker as protobuf messages; nothing is ever encoded with them. As upstream, fields
-with no schema or no valid identifier are omitted. Protobuf has no lists of lists or maps of lists, so their elements
-are ``dyn``.
-"""
+"""Derive CEL types from OpenAPI schemas, and convert JSON to values of those types. Upstream: ``cel/common``."""
 
 import base64
-import binascii
 from collections.abc import Callable
-from functools import cached_property
 from typing import Any, Final
 
-from google.protobuf import descriptor_pb2, descriptor_pool, duration_pb2, struct_pb2, timestamp_pb2
-
-from minik8s.apimachinery.cel.environment import Pool
-from minik8s.apimachinery.cel.escaping import RESERVED, escape
-from minik8s.apimachinery.cel.formatting import parse_duration, parse_timestamp
-from minik8s.apimachinery.cel.values import UnorderedList
+from minik8s.apimachinery.cel.errors import Failure
+from minik8s.apimachinery.cel.escaping import RESERVED, escape, unescape
+from minik8s.apimachinery.cel.formatting import parse_timestamp
+from minik8s.apimachinery.cel.types import BOOL, BYTES, DOUBLE, DURATION, DYN, INT, STRING, TIMESTAMP, CelType, generic
+from minik8s.apimachinery.cel.values import Duration, Invalid, UnorderedList, WithoutNulls, duration
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.strfmt import parse_duration
 from minik8s.util.preemption import checkpoint
 
-_Field = descriptor_pb2.FieldDescriptorProto
-_PACKAGE: Final = "schema"
 _STRING: Final[Object] = {"type": "string"}
 #: Maximum lengths of the metadata fields that every resource exposes. ``generateName`` leaves room for a suffix.
 _MAX_NAME_LENGTHS: Final = {"name": 253, "generateName": 252}
 
-#: Maps CEL types to protobuf field types.
-_SCALARS: Final = {
-    "string": (_Field.TYPE_STRING, ""),
-    "int": (_Field.TYPE_INT64, ""),
-    "double": (_Field.TYPE_DOUBLE, ""),
-    "bool": (_Field.TYPE_BOOL, ""),
-    "bytes": (_Field.TYPE_BYTES, ""),
-    "timestamp": (_Field.TYPE_MESSAGE, ".google.protobuf.Timestamp"),
-    "duration": (_Field.TYPE_MESSAGE, ".google.protobuf.Duration"),
-    "dyn": (_Field.TYPE_MESSAGE, ".google.protobuf.Value"),
-}
-_FORMATS: Final = {"byte": "bytes", "duration": "duration", "date": "timestamp", "date-time": "timestamp"}
+_SCALARS: Final = {"boolean": BOOL, "number": DOUBLE, "integer": INT}
+_FORMATS: Final = {"byte": BYTES, "duration": DURATION, "date": TIMESTAMP, "date-time": TIMESTAMP}
 
 
 def as_resource(schema: Object) -> Object:
-    """Add the fields that rules can read on every resource: apiVersion, kind, and the names in metadata."""
+    """Add the fields that rules can read on every resource: apiVersion, kind, and the names in metadata.
+
+    A schema that declares all of them keeps its metadata, so rules can read the other fields that it declares there.
+    """
     fields = schema.get("properties") or {}
     metadata_schema: Object = fields.get("metadata") or {}
     metadata_fields = metadata_schema.get("properties") or {}
@@ -49,105 +33,49 @@ def as_resource(schema: Object) -> Object:
         name: {**_STRING, "maxLength": min(limit, (metadata_fields.get(name) or {}).get("maxLength", limit))}
         for name, limit in _MAX_NAME_LENGTHS.items()
     }
+    declared = (fields.get("apiVersion"), fields.get("kind"), *map(metadata_fields.get, names))
+    if all(field and field.get("type") == "string" for field in declared):
+        metadata = {**metadata_schema, "properties": metadata_fields | names}
+        return {**schema, "properties": {**fields, "metadata": metadata}}
     standard_fields = {"apiVersion": _STRING, "kind": _STRING, "metadata": {"type": "object", "properties": names}}
     return {**schema, "properties": {**fields, **standard_fields}}
 
 
-class Types:
-    """Declares OpenAPI schemas as CEL types for the type checker.
+def schema_type(schema: Object, name: str) -> CelType | None:
+    """Return the CEL type of a schema's values, or None if expressions cannot access them.
 
-    Register every schema with ``of`` before reading ``pool``, which is built only once. The ``name`` function turns
-    a field name into a CEL identifier, or returns None to omit the field.
+    An object type is called ``name``, and those inside it by their paths. Fields are typed when they are selected.
     """
-
-    def __init__(self, name: Callable[[str], str | None] = escape) -> None:
-        self._name = name
-        self._registered: list[str] = []
-        self._file = descriptor_pb2.FileDescriptorProto(name="schema.proto", package=_PACKAGE, syntax="proto2")
-        for module in (duration_pb2, struct_pb2, timestamp_pb2):
-            self._file.dependency.append(module.DESCRIPTOR.name)
-
-    @cached_property
-    def pool(self) -> Pool:
-        return Pool(self.descriptors(), self._registered)
-
-    def descriptors(self) -> descriptor_pool.DescriptorPool:
-        """Return a new descriptor pool with all registered types, which the caller may extend."""
-        pool = descriptor_pool.DescriptorPool()
-        for module in (duration_pb2, struct_pb2, timestamp_pb2):
-            pool.AddSerializedFile(module.DESCRIPTOR.serialized_pb)
-        pool.AddSerializedFile(self._file.SerializeToString())
-        return pool
-
-    def register(self, schema: Object) -> str:
-        """Register a schema and return its CEL type name, or "" if rules cannot access it."""
-        type_name = self._declare(schema)
-        if type_name:
-            self._registered.append(type_name)
-        return type_name
-
-    def _declare(self, schema: Object) -> str:
-        if schema.get("x-kubernetes-int-or-string"):
-            return "dyn"
-        if schema.get("x-kubernetes-embedded-resource"):
-            schema = as_resource(schema)
-        kind = schema.get("type")
-        items = schema.get("items")
-        additional = schema.get("additionalProperties")
-        if kind == "array":
-            inner = self._declare(items) if isinstance(items, dict) else ""
-            return f"list<{inner}>" if inner else ""
-        if kind == "object" and isinstance(additional, dict):
-            inner = self._declare(additional)
-            return f"map<string,{inner}>" if inner else ""
-        if kind == "object":
-            return self._message(schema.get("properties") or {})
-        if kind == "string":
-            return _FORMATS.get(schema.get("format") or "", "string")
-        return {"boolean": "bool", "number": "double", "integer": "int"}.get(kind or "", "")
-
-    def _message(self, properties: Object) -> str:
-        checkpoint()
-        message = descriptor_pb2.DescriptorProto()
-        message.options.deprecated_legacy_json_field_conflicts = True  # see `_add_field`
-        for name, schema in properties.items():
-            identifier = self._name(name)
-            kind = self._declare(schema)
-            if identifier and kind:
-                _add_property(message, identifier, kind)
-                if name in RESERVED and identifier != name:  # a reserved word needs no escape after a dot
-                    _add_property(message, name, kind)
-        message.name = f"Object{len(self._file.message_type)}"
-        self._file.message_type.append(message)
-        return f"{_PACKAGE}.{message.name}"
+    if schema.get("x-kubernetes-int-or-string"):
+        return DYN
+    if schema.get("x-kubernetes-embedded-resource"):
+        schema = as_resource(schema)
+    kind = schema.get("type")
+    items = schema.get("items")
+    additional = schema.get("additionalProperties")
+    if kind == "array":
+        inner = schema_type(items, f"{name}.@idx") if isinstance(items, dict) else None
+        return inner and generic("list", inner)
+    if kind == "object" and isinstance(additional, dict):
+        inner = schema_type(additional, f"{name}.@elem")
+        return inner and generic("map", STRING, inner)
+    if kind == "object":
+        return _object_type(schema.get("properties") or {}, name)
+    if kind == "string":
+        return _FORMATS.get(schema.get("format") or "", STRING)
+    return _SCALARS.get(kind or "")
 
 
-def _add_property(message: descriptor_pb2.DescriptorProto, name: str, kind: str) -> None:
-    """Add a field of the CEL type ``kind`` to a message, with an entry message if it is a map."""
-    outer, _, inner = kind.partition("<")
-    # protobuf requires this name
-    entry_name = "".join(part[:1].upper() + part[1:] for part in name.split("_")) + "Entry"
-    if outer != "map" or any(nested.name == entry_name for nested in message.nested_type):
-        _add_field(message, name, inner[:-1] if outer == "list" else kind, repeated=outer == "list")
-        return
-    entry = message.nested_type.add(name=entry_name)
-    entry.options.map_entry = True
-    _add_field(entry, "key", "string")
-    _add_field(entry, "value", inner[:-1].partition(",")[2])
-    field = message.field.add(name=name, json_name=name, number=len(message.field) + 1, type=_Field.TYPE_MESSAGE)
-    field.label = _Field.LABEL_REPEATED
-    field.type_name = entry_name
+def _object_type(properties: Object, name: str) -> CelType:
+    def field_type(identifier: str) -> CelType | None:
+        field = unescape(identifier)
+        escaped = escape(field)
+        # A reserved word needs no escape after a dot.
+        if field not in properties or (identifier != escaped and identifier not in RESERVED):
+            return None
+        return schema_type(properties[field], f"{name}.{escaped}")
 
-
-def _add_field(message: descriptor_pb2.DescriptorProto, name: str, kind: str, repeated: bool = False) -> None:
-    """Add a field to a message. Nested lists and maps fall back to ``ListValue`` and ``Struct``."""
-    fallback = {"list": ".google.protobuf.ListValue", "map": ".google.protobuf.Struct"}.get(kind.partition("<")[0])
-    field_type, type_name = _SCALARS.get(kind, (_Field.TYPE_MESSAGE, fallback or f".{kind}"))
-    label = _Field.LABEL_REPEATED if repeated else _Field.LABEL_OPTIONAL
-    # By default protobuf derives the same JSON name for `jwksUri` and `jwks_uri`, and rejects the message.
-    field = message.field.add(name=name, json_name=name, type=field_type, label=label, number=len(message.field) + 1)
-    if type_name:
-        field.type_name = type_name
+    return CelType(name, field_type=field_type, is_escaped=True)
 
 
 # --- values --------------------------------------------------------------------------------------------------------
@@ -192,14 +120,16 @@ def _map_view(value_schema: Object) -> View | None:
 def _object_view(properties: Object) -> View | None:
     checkpoint()
     views = {name: field_view for name, field in properties.items() if (field_view := view(field))}
+    has_nullable = any(field.get("nullable") for field in properties.values())
 
     def convert(value: Any) -> Any:
         checkpoint()
         if not isinstance(value, dict):
             return value
-        return {name: views[name](item) if name in views else item for name, item in value.items()}
+        fields = {name: views[name](item) if name in views else item for name, item in value.items()}
+        return WithoutNulls(fields) if has_nullable and None in fields.values() else fields
 
-    return convert if views else None
+    return convert if views or has_nullable else None
 
 
 def _with_list_type(schema: Object, list_view: View | None) -> View | None:
@@ -211,29 +141,37 @@ def _with_list_type(schema: Object, list_view: View | None) -> View | None:
     return lambda value: UnorderedList(convert(value), keys) if isinstance(value, list) else value
 
 
-def _lenient(parse: Callable[[str], Any]) -> View:
-    """Wrap a string parser so that invalid input is returned unchanged; schema validation reports it."""
+def _parsed(parse: Callable[[str], Any], what: str) -> View:
+    """Return the view of a string format. ``parse`` returns None for invalid text, which fails only when it is used."""
 
     def run(value: Any) -> Any:
-        try:
-            parsed = parse(value) if isinstance(value, str) else None
-        except ValueError:
+        if not isinstance(value, str):
             return value
-        return value if parsed is None else parsed
+        try:
+            parsed = parse(value)
+        except Failure:
+            parsed = None
+        return Invalid(f"Invalid {what} {value}") if parsed is None else parsed
 
     return run
 
 
-def _bytes(text: str) -> bytes:
+def _bytes(text: str) -> bytes | None:
+    """Decode base64 in the alphabet for URLs. Upstream does so, although it validates by the standard alphabet."""
     try:
-        return base64.b64decode(text, validate=True)
-    except binascii.Error as error:
-        raise ValueError from error
+        return None if "+" in text or "/" in text else base64.b64decode(text, b"-_", validate=True)
+    except ValueError:
+        return None
+
+
+def _duration(text: str) -> Duration | None:
+    nanoseconds = parse_duration(text)
+    return None if nanoseconds is None else duration(nanoseconds)
 
 
 _STRING_VIEWS: Final[dict[str, View]] = {
-    "byte": _lenient(_bytes),
-    "duration": _lenient(parse_duration),
-    "date": _lenient(lambda text: parse_timestamp(text + "T00:00:00Z")),
-    "date-time": _lenient(parse_timestamp),
+    "byte": _parsed(_bytes, "byte formatted string"),
+    "duration": _parsed(_duration, "duration"),
+    "date": _parsed(lambda text: parse_timestamp(text + "T00:00:00Z"), "date formatted string"),
+    "date-time": _parsed(parse_timestamp, "date-time formatted string"),
 }

@@ -1,38 +1,38 @@
-"""The CEL AST, decoded from a serialized ``cel.expr.CheckedExpr`` (``google/cel-spec``).
+"""The CEL AST, decoded from a serialized ``cel.expr.ParsedExpr`` (``google/cel-spec``).
 
 Only the fields needed for evaluation are decoded.
 """
 
+import dataclasses
 import struct
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from minik8s.apimachinery.cel.escaping import unescape
+from minik8s.apimachinery.cel.functions import Overload
+from minik8s.apimachinery.cel.types import DYN, CelType
 from minik8s.apimachinery.cel.values import UInt
 from minik8s.net.protowire import packed, wire
-from minik8s.util.preemption import checkpoint
+from minik8s.util.preemption import checkpoint, checkpointed
 
-# Field numbers in cel-spec's checked.proto and syntax.proto, named MESSAGE_FIELD.
+# Field numbers in cel-spec's syntax.proto, named MESSAGE_FIELD.
 _ANY_VALUE = 2
-_CHECKED_TYPE_MAP = 3
-_CHECKED_EXPR = 4
+_PARSED_EXPR = 2
+_PARSED_SOURCE_INFO = 3
+_SOURCE_INFO_POSITIONS = 4
 _MAP_ENTRY_KEY = 1
 _MAP_ENTRY_VALUE = 2
-_TYPE_MESSAGE = 9
 _EXPR_ID = 2
-_EXPR_CALL = 6
-_EXPR_LIST = 7
-_EXPR_COMPREHENSION = 9
 _IDENT_NAME = 1
 _SELECT_OPERAND = 1
 _SELECT_FIELD = 2
 _SELECT_TEST_ONLY = 3
+_CALL_TARGET = 1
 _CALL_FUNCTION = 2
-_CALL_ARGUMENTS = 3
 _LIST_ELEMENTS = 1
 _STRUCT_NAME = 1
 _STRUCT_ENTRIES = 2
+_ENTRY_ID = 1
 _ENTRY_FIELD_KEY = 2
 _ENTRY_MAP_KEY = 3
 _ENTRY_VALUE = 4
@@ -44,35 +44,49 @@ _COMPREHENSION_NODES = {"start": 4, "condition": 5, "step": 6, "result": 7, "ran
 _LENGTH_DELIMITED = 2  # a protobuf wire type
 
 
+@dataclass(slots=True, kw_only=True)
+class _Located:
+    """What every node has: its offset in the expression, and its type once it is checked."""
+
+    position: int = dataclasses.field(default=0, compare=False)
+    type: CelType = dataclasses.field(default=DYN, compare=False)
+
+
 @dataclass(slots=True)
-class Constant:
+class Constant(_Located):
     value: Any
 
 
 @dataclass(slots=True)
-class Variable:
+class Variable(_Located):
     name: str
 
 
 @dataclass(slots=True)
-class Select:
-    """A field selection ``operand.field``, or the presence test ``has(operand.field)`` if ``test`` is set."""
+class Select(_Located):
+    """A field selection ``operand.field``, or the presence test ``has(operand.field)`` if ``test`` is set.
+
+    ``identifier`` is the field as it was written. The type checker unescapes ``field``.
+    """
 
     operand: "Node"
     field: str
     test: bool
+    identifier: str = dataclasses.field(default="", compare=False)
 
 
 @dataclass(slots=True)
-class Call:
-    """A function call. A receiver is passed as the first argument."""
+class Call(_Located):
+    """A function call. A receiver is the first argument. ``overloads`` are those that fit the arguments' types."""
 
     function: str
     arguments: list["Node"]
+    is_member: bool = False
+    overloads: tuple[Overload, ...] = dataclasses.field(default=(), compare=False)
 
 
 @dataclass(slots=True)
-class ListOf:
+class ListOf(_Located):
     """A list literal. Elements whose index is in ``optional`` are omitted if they have no value."""
 
     elements: list["Node"]
@@ -80,22 +94,23 @@ class ListOf:
 
 
 @dataclass(slots=True)
-class MapOf:
+class MapOf(_Located):
     """A map literal, with entries of (key, value, whether the value is optional)."""
 
     entries: list[tuple["Node", "Node", bool]]
 
 
 @dataclass(slots=True)
-class StructOf:
+class StructOf(_Located):
     """A construction of the object type ``name``, with fields of (name, value, whether the value is optional)."""
 
     name: str
     fields: list[tuple[str, "Node", bool]]
+    field_positions: list[int]
 
 
 @dataclass(slots=True)
-class Comprehension:
+class Comprehension(_Located):
     """A loop over a list or map, to which CEL macros such as ``all``, ``map`` and ``filter`` expand. It evaluates as:
 
         accumulator = start
@@ -120,40 +135,40 @@ class Comprehension:
 Node = Constant | Variable | Select | Call | ListOf | MapOf | StructOf | Comprehension
 
 
-def read(checked: bytes, around: int = 0, reader: "Reader | None" = None) -> Node:
-    """Decode the AST of a ``CheckedExpr`` packed in a ``google.protobuf.Any``, and return its root node.
-
-    ``around`` is the number of outer ``map`` calls to strip, which ``Pool.check_shared`` added for type checking.
-    """
-    reader = reader or Reader()
-    expression = dict(parts(checked)).get(_CHECKED_EXPR, b"")
-    for _ in range(around):
-        expression = _unwrapped(expression)
-    if b"__" in expression:  # only escaped field names need the types
-        entries = (value for number, value in parts(checked) if number == _CHECKED_TYPE_MAP)
-        reader.messages.update(fields(entry)[_MAP_ENTRY_KEY] for entry in entries if _is_message(entry))
-    return reader.node(expression)
-
-
-def _unwrapped(expression: bytes) -> bytes:
-    """Return ``inner`` of ``list.map(variable, inner)``: a comprehension whose step is ``accumulator + [inner]``."""
-    step = fields(fields(expression)[_EXPR_COMPREHENSION])[_COMPREHENSION_NODES["step"]]
-    last_argument = fields(fields(step)[_EXPR_CALL])[_CALL_ARGUMENTS]
-    inner: bytes = fields(fields(last_argument)[_EXPR_LIST])[_LIST_ELEMENTS]
-    return inner
+def children(node: Node) -> list[Node]:
+    match node:
+        case Select():
+            return [node.operand]
+        case Call():
+            return node.arguments
+        case ListOf():
+            return node.elements
+        case MapOf():
+            return [part for key, value, _ in node.entries for part in (key, value)]
+        case StructOf():
+            return [value for _, value, _ in node.fields]
+        case Comprehension():
+            return [node.range, node.start, node.condition, node.step, node.result]
+    return []
 
 
-def parts(checked: bytes) -> Iterator[tuple[int, Any]]:
-    """Yield (field number, value) of a packed ``CheckedExpr``: 2 is a reference map entry, 3 a type map entry, 4 the
-    AST.
-    """
-    message = next(value for number, _, value in wire(checked) if number == _ANY_VALUE)
-    return ((number, value) for number, _, value in wire(message))
+def walk(tree: Node) -> Iterator[Node]:
+    """Yield every node of an AST, each before its children."""
+    pending = [tree]
+    while pending:
+        checkpoint()
+        node = pending.pop()
+        yield node
+        pending += reversed(children(node))
 
 
-def _is_message(entry: bytes) -> bool:
-    """Report whether a type map entry has a message type."""
-    return _TYPE_MESSAGE in fields(fields(entry).get(_MAP_ENTRY_VALUE, b""))
+def read(data: bytes) -> Node:
+    """Decode the AST of a ``ParsedExpr`` packed in a ``google.protobuf.Any``, and return its root node."""
+    parsed = fields(fields(data)[_ANY_VALUE])
+    source_info = checkpointed(wire(parsed[_PARSED_SOURCE_INFO]))
+    entries = (fields(value) for number, _, value in source_info if number == _SOURCE_INFO_POSITIONS)
+    positions = {entry[_MAP_ENTRY_KEY]: entry.get(_MAP_ENTRY_VALUE, 0) for entry in entries}
+    return _Reader(positions).node(parsed[_PARSED_EXPR])
 
 
 def fields(data: bytes) -> dict[int, Any]:
@@ -161,18 +176,19 @@ def fields(data: bytes) -> dict[int, Any]:
     return {number: value for number, _, value in wire(data)}
 
 
-class Reader:
-    """Decodes AST nodes, unescaping the names of message fields."""
+class _Reader:
+    """Decodes AST nodes. ``positions`` has their offsets in the expression, by node id."""
 
-    def __init__(self) -> None:
-        self.messages: set[int] = set()
-        """The ids of the nodes that have a message type."""
+    def __init__(self, positions: dict[int, int]) -> None:
+        self._positions = positions
 
     def node(self, data: bytes) -> Node:
-        for number, _, value in wire(data):
-            if number > _EXPR_ID:
-                return _KINDS[number](self, value)
-        return Constant(None)  # an identifier of a type without a value
+        checkpoint()
+        encoded = fields(data)
+        kind = max(encoded)
+        node = _KINDS[kind](self, encoded[kind])
+        node.position = self._positions.get(encoded[_EXPR_ID], 0)
+        return node
 
     def constant(self, data: bytes) -> Node:
         for number, _, value in wire(data):
@@ -184,22 +200,19 @@ class Reader:
 
     def select(self, data: bytes) -> Node:
         select = fields(data)
-        operand = select[_SELECT_OPERAND]
+        operand = self.node(select[_SELECT_OPERAND])
         name = select[_SELECT_FIELD].decode()
-        if "__" in name and fields(operand).get(_EXPR_ID) in self.messages:
-            name = unescape(name)
-        return Select(self.node(operand), name, test=_SELECT_TEST_ONLY in select)
+        return Select(operand, name, test=_SELECT_TEST_ONLY in select, identifier=name)
 
     def call(self, data: bytes) -> Node:
-        checkpoint()
-        function = ""
-        arguments = []
+        call = Call("", [])
         for number, _, value in wire(data):
             if number == _CALL_FUNCTION:
-                function = value.decode()
+                call.function = value.decode()
             else:
-                arguments.append(self.node(value))
-        return Call(function, arguments)
+                call.is_member |= number == _CALL_TARGET
+                call.arguments.append(self.node(value))
+        return call
 
     def elements(self, data: bytes) -> Node:
         elements: list[Node] = []
@@ -216,7 +229,8 @@ class Reader:
         entries = [fields(value) for number, _, value in wire(data) if number == _STRUCT_ENTRIES]
         if name := fields(data).get(_STRUCT_NAME):
             initializers = [(entry[_ENTRY_FIELD_KEY].decode(), *self._entry_value(entry)) for entry in entries]
-            return StructOf(name.decode().lstrip("_."), initializers)  # see ``mutation.py``
+            positions = [self._positions.get(entry[_ENTRY_ID], 0) for entry in entries]
+            return StructOf(name.decode(), initializers, positions)
         return MapOf([(self.node(entry[_ENTRY_MAP_KEY]), *self._entry_value(entry)) for entry in entries])
 
     def _entry_value(self, entry: dict[int, Any]) -> tuple[Node, bool]:
@@ -233,14 +247,14 @@ class Reader:
 
 
 #: Decoders by the field number of ``Expr.expr_kind``.
-_KINDS: dict[int, Callable[[Reader, bytes], Node]] = {
-    3: Reader.constant,
-    4: Reader.variable,
-    5: Reader.select,
-    _EXPR_CALL: Reader.call,
-    _EXPR_LIST: Reader.elements,
-    8: Reader.entries,
-    _EXPR_COMPREHENSION: Reader.comprehension,
+_KINDS: dict[int, Callable[[_Reader, bytes], Node]] = {
+    3: _Reader.constant,
+    4: _Reader.variable,
+    5: _Reader.select,
+    6: _Reader.call,
+    7: _Reader.elements,
+    8: _Reader.entries,
+    9: _Reader.comprehension,
 }
 
 

@@ -46,8 +46,21 @@ class Duration(int):
 class Timestamp(int):
     """A timestamp in nanoseconds since the Unix epoch."""
 
+    offset = 0
+    """Its time zone in minutes east of UTC, which shows only when it is formatted."""
+
     def datetime(self) -> datetime:
         return _EPOCH + timedelta(seconds=self // 10**9, microseconds=self // 1000 % 10**6)
+
+
+ZERO_TIME = Timestamp(_MIN_TIMESTAMP_SECONDS * 10**9)
+
+
+class Invalid:
+    """Stands for a value that does not fit its schema's format. Using it fails with ``reason``."""
+
+    def __init__(self, reason: str) -> None:
+        self.reason = reason
 
 
 class Type:
@@ -89,6 +102,16 @@ class Struct(dict[str, Any]):
         self.name = name
 
 
+class WithoutNulls(dict[str, Any]):
+    """An object of a custom resource without its null fields. They count as absent, except for equality."""
+
+    __slots__ = ("nulls",)
+
+    def __init__(self, fields: dict[str, Any]) -> None:
+        super().__init__({name: value for name, value in fields.items() if value is not None})
+        self.nulls = len(fields) - len(self)
+
+
 class UnorderedList(list[Any]):
     """An unordered list (``x-kubernetes-list-type`` set or map). ``keys`` identify the items of a map list."""
 
@@ -124,6 +147,7 @@ NAMES: dict[type, str] = {
     list: "list",
     UnorderedList: "list",
     dict: "map",
+    WithoutNulls: "map",
     Type: "type",
     Optional: "optional_type",
     Timestamp: "google.protobuf.Timestamp",
@@ -170,10 +194,18 @@ def duration(nanoseconds: int) -> Duration:
     raise Failure("duration overflow")
 
 
-def timestamp(nanoseconds: int) -> Timestamp:
+def timestamp(nanoseconds: int, offset: int = 0) -> Timestamp:
     if _MIN_TIMESTAMP_SECONDS <= nanoseconds // 10**9 <= _MAX_TIMESTAMP_SECONDS:
-        return Timestamp(nanoseconds)
+        moment = Timestamp(nanoseconds)
+        if offset:
+            moment.offset = offset
+        return moment
     raise Failure("timestamp overflow")
+
+
+def is_scalar(value: Any) -> bool:
+    """Report whether a value is of a type without fields or elements, such as null or a string."""
+    return type(value) in NAMES and not isinstance(value, list | dict | Optional)
 
 
 def has_key(mapping: dict[Any, Any], key: Any) -> bool:
@@ -195,8 +227,8 @@ def find(container: Any, key: Any) -> Optional:
     if isinstance(container, list):
         index = list_index(key)
         return Optional(container[index]) if 0 <= index < len(container) else NONE
-    if isinstance(container, str | bytes):
-        raise Failure(NO_SUCH_OVERLOAD)
+    if is_scalar(container):
+        return NONE
     try:
         return Optional(lookup(container, key))
     except KeyError:
@@ -216,6 +248,8 @@ def equal(budget: Budget, one: Any, other: Any) -> bool:
     """Compare two values by CEL equality, where only numbers are equal across types. Counts the work, at no cost."""
     checkpoint()
     kind = type(one)
+    if kind is Invalid or type(other) is Invalid:
+        raise Failure((one if kind is Invalid else other).reason)
     if kind is UnorderedList and isinstance(other, list):
         budget.count_steps(1 + UNORDERED_ITEM_COST * (len(one) + len(other)))
         other_items = one.by_identity(other)
@@ -223,12 +257,12 @@ def equal(budget: Budget, one: Any, other: Any) -> bool:
         if len(one) != len(other) or items.keys() != other_items.keys():
             return False
         return all(equal(budget, item, other_items[key]) for key, item in items.items())
-    if type(other) is UnorderedList:
-        return isinstance(one, list) and equal(budget, other, one)
-    if kind is not type(other):
+    is_list_pair = kind is list and type(other) is UnorderedList  # the left operand decides whether order counts
+    if kind is not type(other) and not is_list_pair:
         are_maps = NAMES.get(kind) == "map" and NAMES.get(type(other)) == "map"
         if not are_maps:
-            return kind in _NUMBERS and type(other) in _NUMBERS and one == other
+            are_numbers = kind in _NUMBERS and type(other) in _NUMBERS
+            return are_numbers and (float(one) == float(other) if float in (kind, type(other)) else one == other)
     if kind is str or kind is bytes:
         budget.count_steps(len(one) // _COMPARED_PER_STEP)
     elif kind is list:
@@ -236,6 +270,8 @@ def equal(budget: Budget, one: Any, other: Any) -> bool:
         return len(one) == len(other) and all(equal(budget, a, b) for a, b in zip(one, other, strict=True))
     elif isinstance(one, dict):
         budget.count_steps(1 + min(len(one), len(other)))
+        if getattr(one, "nulls", 0) != getattr(other, "nulls", 0):
+            return False
         return len(one) == len(other) and all(has_key(other, k) and equal(budget, v, other[k]) for k, v in one.items())
     elif kind is Optional:
         return one.present == other.present and equal(budget, one.value, other.value)

@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.apimachinery.cel import Budget, EvaluationError, Program
 from minik8s.apimachinery.cel.functions import Overload
-from minik8s.apimachinery.cel.library import DECLARED, KNOWN, PATCHES
+from minik8s.apimachinery.cel.library import BASE, PATCHES
 from minik8s.apimachinery.cel.values import (
     MAX_INT,
     MIN_INT,
@@ -66,7 +66,7 @@ VALUES: dict[str, list[Any]] = {
 
 
 def _values(parameter: str) -> list[Any]:
-    kind = parameter.partition("<")[0]
+    kind = "dyn" if parameter in ("A", "B") else parameter.partition("<")[0]
     if kind in VALUES:
         return VALUES[kind]
     made = {"net.IP": "ip('::1')", "net.CIDR": "cidr('10.0.0.1/8')", "kubernetes.URL": "url('/a?b=c')"}
@@ -74,7 +74,7 @@ def _values(parameter: str) -> list[Any]:
     return [Program(made[parameter], {}).evaluate({}, Budget())] if parameter in made else []
 
 
-@pytest.mark.parametrize("overload", [*KNOWN, *DECLARED, *PATCHES], ids=lambda o: f"{o.name}({','.join(o.parameters)})")
+@pytest.mark.parametrize("overload", [*BASE, *PATCHES], ids=lambda overload: overload.id)
 def test_functions_return_a_value_or_raise_evaluation_error(overload: Overload) -> None:
     for arguments in product(*map(_values, overload.parameters)):
         given = (Budget(), *arguments) if overload.metered else arguments

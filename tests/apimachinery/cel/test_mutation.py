@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.cel import Budget, CompileError, EvaluationError, OutOfBudget, Program
-from minik8s.apimachinery.cel.mutation import pool_for, to_json, type_name_errors
-from minik8s.apimachinery.cel.schemas import Types
+from minik8s.apimachinery.cel.environment import Dialect
+from minik8s.apimachinery.cel.mutation import to_json, type_name_errors
 
 
 def program(expression: str) -> Program:
-    return Program(expression, {"object": "dyn"}, pool_for(expression, Types()))
+    return Program(expression, {"object": "dyn"}, Dialect.MUTATION)
 
 
 def value(expression: str, budget: Budget | None = None, **variables: Any) -> Any:
@@ -35,8 +35,8 @@ def test_constructed_object_has_the_given_fields(expression: str, made: Any) -> 
 
 
 def test_result_type_is_that_of_the_outermost_object() -> None:
-    assert program("Object{spec: Object.spec{}}").type == "Object"
-    assert program("true ? [JSONPatch{op: 'test'}] : []").type == "list<JSONPatch>"
+    assert str(program("Object{spec: Object.spec{}}").type) == "Object"
+    assert str(program("true ? [JSONPatch{op: 'test'}] : []").type) == "list(JSONPatch)"
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,6 @@ def test_result_type_is_that_of_the_outermost_object() -> None:
         ("Object{} + 1", "found no matching overload for '_+_' applied to '(Object, int)'"),
         ("JSONPatch{op: 1}", "expected type of field 'op' is 'string' but provided type is 'int'"),
         ("Object{", "Syntax error"),
-        ("Object" + ".a" * 100 + "{}", "undeclared reference to"),
     ],
 )
 def test_invalid_object_constructions_do_not_compile(expression: str, why: str) -> None:

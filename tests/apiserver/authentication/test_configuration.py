@@ -7,7 +7,7 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from minik8s.apiserver.authentication import expressions, verifier
+from minik8s.apiserver.authentication import verifier
 from minik8s.apiserver.authentication.oidc import OpenIdTokens
 from minik8s.apiserver.authentication.optional import anonymous_access
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
@@ -174,7 +174,6 @@ def test_the_flag_decides_on_anonymous_requests_unless_the_file_does(file, optio
 
 def test_only_expressions_need_the_cel_package(identities, file, options, monkeypatch):
     monkeypatch.setitem(sys.modules, "cel_expr_python", None)
-    expressions._declarations.cache_clear()
     with pytest.raises(ValueError, match=r"jwt\[2\].*expression: .* needs the package cel-expr-python"):
         OpenIdTokens(options)
     file.write_text(next(cases.files(identities.url))[1])

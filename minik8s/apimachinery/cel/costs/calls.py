@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from minik8s.apimachinery.cel.costs.bounds import MOST, ONE, ZERO, Bounds, times
 from minik8s.apimachinery.cel.costs.estimates import Estimate
+from minik8s.apimachinery.cel.library.lists import COMPARABLE
 
 
 class CallEstimate(NamedTuple):
@@ -81,10 +82,9 @@ _SEARCHES: Final = frozenset(("isSorted", "sum", "max", "min", "indexOf", "lastI
 
 def _search_cost(function: str, target: Estimate, item_size: Bounds) -> Bounds:
     """Estimate the cost of scanning a list (string items cost per character) or of searching a string."""
-    item_type = target.type.inner
-    if item_type is None:
+    if target.type.name != "list":
         return target.length if function == "includes" else _traversal_cost(target.length)
-    item_cost = ONE + _traversal_cost(item_size) if item_type.name in _STRING_TYPES else ONE
+    item_cost = ONE + _traversal_cost(item_size) if target.type.parameters[0].name in _STRING_TYPES else ONE
     return target.length * item_cost
 
 
@@ -128,7 +128,7 @@ def _self_comparison(factor: float, index: int = 0) -> _Estimator:
 
 def _join(arguments: Arguments, items: Bounds) -> CallEstimate:
     count = arguments[0].length
-    size = count * items if arguments[0].type.inner is not None else ZERO
+    size = count * items if arguments[0].type.name == "list" else ZERO
     if len(arguments) > 1:
         separators = Bounds(max(count.least - 1, 0), max(count.most - 1, 0))
         size += arguments[1].length * separators
@@ -265,35 +265,23 @@ _FUNCTIONS: Final[dict[str, _Estimator]] = {
     "_!=_": _compare,
 }
 _SORT_OVERLOADS: Final = {
-    f"list_{kind}_{function}": _self_comparison(2 + _STRING_TRAVERSAL_FACTOR if kind in _STRING_TYPES else 2, index)
-    for kind in (
-        "int",
-        "uint",
-        "double",
-        "bool",
-        "google.protobuf.Duration",
-        "google.protobuf.Timestamp",
-        *_STRING_TYPES,
-    )
-    for index, function in enumerate(("sort", "sortByAssociatedKeys"))
+    overload.format(kind): _self_comparison(2 + _STRING_TRAVERSAL_FACTOR if kind in _STRING_TYPES else 2, index)
+    for kind in COMPARABLE
+    for index, overload in enumerate(("(list<{}>).sort()", "(list<A>).@sortByAssociatedKeys(list<{}>)"))
 }
 _SET_FACTORS: Final = {"contains": 1, "intersects": 1, "equivalent": 2}
 _OVERLOADS: Final[dict[str, _Estimator]] = {
     **_SORT_OVERLOADS,
-    "string_to_bytes": _string_to_bytes,
-    "string_bytes": _bytes_to_string,
-    "starts_with_string": _traversal(index=1),
-    "ends_with_string": _traversal(index=1),
-    "in_list": lambda arguments: CallEstimate(arguments[1].length),
-    "matches_string": _regex_match,
-    "contains_string": _contains,
-    "add_string": _concatenate,
-    "add_bytes": _concatenate,
-    "add_list": lambda arguments: CallEstimate(ONE, arguments[0].length + arguments[1].length),
-    **{
-        f"{order}_{kind}": _compare
-        for order in ("less", "less_equals", "greater", "greater_equals")
-        for kind in _STRING_TYPES
-    },
-    **{f"list_sets_{name}_list": _set_comparison(factor) for name, factor in _SET_FACTORS.items()},
+    "bytes(string)": _string_to_bytes,
+    "string(bytes)": _bytes_to_string,
+    "(string).startsWith(string)": _traversal(index=1),
+    "(string).endsWith(string)": _traversal(index=1),
+    "@in(A, list<A>)": lambda arguments: CallEstimate(arguments[1].length),
+    "(string).matches(string)": _regex_match,
+    "(string).contains(string)": _contains,
+    "_+_(string, string)": _concatenate,
+    "_+_(bytes, bytes)": _concatenate,
+    "_+_(list<A>, list<A>)": lambda arguments: CallEstimate(ONE, arguments[0].length + arguments[1].length),
+    **{f"_{order}_({kind}, {kind})": _compare for order in ("<", "<=", ">", ">=") for kind in _STRING_TYPES},
+    **{f"sets.{name}(list<A>, list<A>)": _set_comparison(factor) for name, factor in _SET_FACTORS.items()},
 }

@@ -1,6 +1,6 @@
 """The AST traversal that sums up an expression's estimated cost."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any, Final
 
@@ -8,25 +8,24 @@ from minik8s.apimachinery.cel.costs.bounds import EMPTY, MOST, ONE, UNKNOWN, ZER
 from minik8s.apimachinery.cel.costs.calls import estimate_call_cost
 from minik8s.apimachinery.cel.costs.estimates import NO_ESTIMATE, Entries, Estimate, Path, union_entries
 from minik8s.apimachinery.cel.costs.sizes import Shape
-from minik8s.apimachinery.cel.costs.typed import Typed
-from minik8s.apimachinery.cel.environment import Pool, check
+from minik8s.apimachinery.cel.program import Variables, check
 from minik8s.apimachinery.cel.tree import Call, Comprehension, Constant, ListOf, MapOf, Node, Select, StructOf, Variable
+from minik8s.apimachinery.cel.types import OPTIONAL, CelType
 
 _LIST_CREATE_COST: Final = exactly(10)
 _MAP_CREATE_COST: Final = exactly(30)
 _STRUCT_CREATE_COST: Final = exactly(40)
 
 
-def estimate_cost(expression: str, variables: Mapping[str, str], pool: Pool, schema: Shape) -> int:
+def estimate_cost(expression: str, variables: Variables, schema: Shape) -> int:
     """Return the worst-case cost of a valid CEL expression in upstream's cost units, or ``MOST`` (the largest uint64)
     if it is unbounded.
 
-    ``variables`` maps names to types in ``pool``. ``schema`` has the size limits that apply to each of the
-    variables.
+    ``schema`` has the size limits that apply to each of the variables.
     """
-    tree = Typed(check(expression, variables, pool))
+    tree = check(expression, variables, stored=True)
     try:
-        return _CostEstimator(tree, schema).estimate(tree.tree).cost.most
+        return _CostEstimator(schema).estimate(tree).cost.most
     except RecursionError:
         return MOST
 
@@ -34,8 +33,7 @@ def estimate_cost(expression: str, variables: Mapping[str, str], pool: Pool, sch
 class _CostEstimator:
     """Estimates each kind of AST node, like cel-go's ``coster``."""
 
-    def __init__(self, tree: Typed, schema: Shape) -> None:
-        self._tree = tree
+    def __init__(self, schema: Shape) -> None:
         self._schema = schema
         self._locals: dict[str, Estimate] = {}
 
@@ -49,12 +47,11 @@ class _CostEstimator:
 
     def _estimate_at(self, node: Node, cost: Bounds = ZERO, *, path: Path = (), size: Bounds | None = None) -> Estimate:
         """Build the estimate for a node. ``size`` is the fallback if neither the schema nor the type gives one."""
-        kind = self._tree.type_of(node)
-        return Estimate(cost, kind, path, self._schema_size(path) or (ONE if kind.is_fixed else size))
+        return Estimate(cost, node.type, path, self._schema_size(path) or (ONE if _is_fixed(node.type) else size))
 
     def constant(self, node: Constant) -> Estimate:
         size = len(node.value) if isinstance(node.value, str | bytes) else 1
-        return Estimate(ZERO, self._tree.type_of(node), size=exactly(size), literal=node.value)
+        return Estimate(ZERO, node.type, size=exactly(size), literal=node.value)
 
     def variable(self, node: Variable) -> Estimate:
         local = self._locals.get(node.name)
@@ -66,14 +63,14 @@ class _CostEstimator:
         operand = self.estimate(node.operand)
         if node.test:
             return self._estimate_at(node, operand.cost)
-        cost = operand.cost + (ONE if operand.type.has_fields else ZERO)
-        return self._estimate_at(node, cost, path=(*operand.path, node.field))
+        cost = operand.cost + (ONE if operand.type.name == "map" or operand.type.field_type else ZERO)
+        return self._estimate_at(node, cost, path=(*operand.path, node.identifier))
 
     def list_of(self, node: ListOf) -> Estimate:
         elements = [self.estimate(element) for element in node.elements]
         entries = Entries(is_list=True, keys=ONE, values=_union(element.length for element in elements))
         cost = sum((element.cost for element in elements), _LIST_CREATE_COST)
-        return Estimate(cost, self._tree.type_of(node), size=exactly(len(elements)), entries=entries)
+        return Estimate(cost, node.type, size=exactly(len(elements)), entries=entries)
 
     def map_of(self, node: MapOf) -> Estimate:
         keys = [self.estimate(key) for key, _, _ in node.entries]
@@ -82,7 +79,7 @@ class _CostEstimator:
         value_sizes = _union(value.length for value in values)
         entries = Entries(is_list=False, keys=key_sizes, values=value_sizes)
         cost = sum((part.cost for part in (*keys, *values)), _MAP_CREATE_COST)
-        return Estimate(cost, self._tree.type_of(node), size=exactly(len(keys)), entries=entries)
+        return Estimate(cost, node.type, size=exactly(len(keys)), entries=entries)
 
     def struct(self, node: StructOf) -> Estimate:
         costs = (self.estimate(value).cost for _, value, _ in node.fields)
@@ -94,12 +91,12 @@ class _CostEstimator:
         arguments = [self.estimate(argument) for argument in node.arguments]
         if node.function == "dyn":
             inner = arguments[0]
-            return Estimate(inner.cost + ONE, self._tree.type_of(node), size=inner.size, entries=inner.entries)
-        overloads = self._tree.overloads(node)
+            return Estimate(inner.cost + ONE, node.type, size=inner.size, entries=inner.entries)
+        overloads = [overload.id for overload in node.overloads]
         if not overloads:
             return NO_ESTIMATE
         if estimate_operator := _SHORT_CIRCUITING.get(node.function):
-            return replace(estimate_operator(*arguments), type=self._tree.type_of(node))
+            return replace(estimate_operator(*arguments), type=node.type)
         return self._call_overloads(node, arguments, overloads)
 
     def _call_overloads(self, node: Call, arguments: list[Estimate], overloads: list[str]) -> Estimate:
@@ -118,11 +115,11 @@ class _CostEstimator:
             if overload in _INDEX_PATHS:
                 path = (*first.path, _INDEX_PATHS[overload])
                 size = first.entries.values if first.entries else None
-            if overload.startswith("add_"):
+            if node.function == "_+_":
                 entries = union_entries(first.entries, arguments[1].entries) or entries
             size = size or self._estimate_at(node, path=path).size
         total_cost = sum((argument.cost for argument in arguments), cost)
-        return Estimate(total_cost, self._tree.type_of(node), path, size, entries)
+        return Estimate(total_cost, node.type, path, size, entries)
 
     # --- macros -------------------------------------------------------------------------------------------------------
 
@@ -150,6 +147,13 @@ class _CostEstimator:
         if isinstance(node.start, ListOf | MapOf):
             return replace(self._estimate_at(node, cost), size=values.length, entries=step.entries)
         return self._estimate_at(node, cost, size=start.size)
+
+
+def _is_fixed(kind: CelType) -> bool:
+    """Report whether all values of a type have the same size."""
+    if kind.name == OPTIONAL:
+        return _is_fixed(kind.parameters[0])
+    return kind.name in ("bool", "int", "uint", "double", "timestamp", "duration")
 
 
 def _union(sizes: Iterable[Bounds]) -> Bounds:
@@ -188,7 +192,7 @@ def _conditional(condition: Estimate, if_true: Estimate, if_false: Estimate) -> 
     return Estimate(cost, size=if_true.length | if_false.length, entries=entries)
 
 
-_INDEX_PATHS: Final = {"index_list": "@items", "index_map": "@values"}
+_INDEX_PATHS: Final = {"_[_](list<A>, int)": "@items", "_[_](map<A,B>, A)": "@values"}
 _SHORT_CIRCUITING: Final[dict[str, Callable[..., Estimate]]] = {
     "_&&_": _logical,
     "_||_": _logical,

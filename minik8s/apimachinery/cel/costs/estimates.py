@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from minik8s.apimachinery.cel.costs.bounds import UNKNOWN, ZERO, Bounds
-from minik8s.apimachinery.cel.costs.typed import ANY, Type
+from minik8s.apimachinery.cel.types import DYN, CelType
 
 #: The path of a value: a variable, then fields, ``@items``, ``@keys`` and ``@values``. Empty for a computed value.
 Path = tuple[str, ...]
@@ -39,7 +39,7 @@ class Estimate:
     """
 
     cost: Bounds = ZERO
-    type: Type = ANY
+    type: CelType = DYN
     path: Path = ()
     size: Bounds | None = None
     entries: Entries | None = None

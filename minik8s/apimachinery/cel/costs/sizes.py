@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from minik8s.apimachinery.cel.escaping import escape
 from minik8s.apimachinery.cel.schemas import as_resource
 from minik8s.apimachinery.meta import Object
 from minik8s.util.preemption import checkpoint
@@ -34,7 +35,7 @@ class Shape:
     keys: "Shape | None" = None
 
     def at(self, path: tuple[str, ...]) -> "Shape | None":
-        """Return the limits at ``path`` (field names, ``@items``, ``@values``, ``@keys``), or None."""
+        """Return the limits at ``path`` (escaped field names, ``@items``, ``@values``, ``@keys``), or None."""
         current: Shape | None = self
         for name in path:
             if current is None:
@@ -110,7 +111,8 @@ def _object_shape(schema: Object) -> Shape:
         field_shape = shape(field_schema)
         if field_shape is None:
             continue
-        fields[name] = field_shape
+        if identifier := escape(name):  # so a reserved word has no limits unless it is escaped, as upstream
+            fields[identifier] = field_shape
         if name in required and field_schema.get("default") is None:
             min_size += len(name.encode()) + field_shape.least + _FIELD_OVERHEAD
     return Shape(0, min_size, fields)

@@ -1,17 +1,19 @@
 """Kubernetes' CEL list library (``isSorted sum min max indexOf lastIndexOf``) and CEL's sets extension."""
 
+from collections.abc import Callable
+from functools import partial, reduce
 from itertools import pairwise
 from typing import Any
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
-from minik8s.apimachinery.cel.values import NO_SUCH_OVERLOAD, Duration, UInt, equal, integer, unsigned
+from minik8s.apimachinery.cel.values import NO_SUCH_OVERLOAD, Duration, UInt, duration, equal, integer, unsigned
 from minik8s.util.preemption import checkpoint, checkpointed
 
 lists = Library()
 sets = Library()
 
-_COMPARABLE = ("int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes")
+COMPARABLE = ("int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes")
 
 
 def _is_less(left: Any, right: Any) -> bool:
@@ -31,18 +33,18 @@ def _charge_scan(budget: Budget, values: list[Any]) -> None:
     budget.spend(sum(len(value) // 10 if isinstance(value, str | bytes) else 1 for value in checkpointed(values)))
 
 
-@lists(*(f"(list<{kind}>).isSorted() -> bool" for kind in _COMPARABLE), metered=True)
+@lists(*(f"(list<{kind}>).isSorted() -> bool" for kind in COMPARABLE), metered=True)
 def is_sorted(budget: Budget, values: list[Any]) -> bool:
     _charge_scan(budget, values)
     return not any(_is_less(after, before) for before, after in pairwise(values))
 
 
-@lists(*(f"(list<{kind}>).min() -> {kind}" for kind in _COMPARABLE), metered=True)
+@lists(*(f"(list<{kind}>).min() -> {kind}" for kind in COMPARABLE), metered=True)
 def smallest(budget: Budget, values: list[Any]) -> Any:
     return _extreme(budget, values, "min")
 
 
-@lists(*(f"(list<{kind}>).max() -> {kind}" for kind in _COMPARABLE), metered=True)
+@lists(*(f"(list<{kind}>).max() -> {kind}" for kind in COMPARABLE), metered=True)
 def largest(budget: Budget, values: list[Any]) -> Any:
     return _extreme(budget, values, "max")
 
@@ -60,28 +62,28 @@ def _extreme(budget: Budget, values: list[Any], name: str) -> Any:
     return extreme
 
 
-@lists("(list<int>).sum() -> int", "(list<double>).sum() -> double", "(list<uint>).sum() -> uint", metered=True)
-def total(budget: Budget, values: list[Any]) -> Any:
+def _total(zero: Any, budget: Budget, values: list[Any]) -> Any:
     _charge_scan(budget, values)
-    if {type(value) for value in values} - {int, float, UInt, Duration}:
+    kind = type(values[0] if values else zero)
+    if kind not in _SUMMABLE or any(type(value) is not kind for value in values):
         raise Failure(NO_SUCH_OVERLOAD)
-    kind = type(values[0]) if values else int
-    convert = {int: integer, UInt: unsigned}.get(kind, kind)  # integers are checked for overflow
-    return convert(sum(values))
+    return reduce(lambda total, value: _SUMMABLE[kind](total + value), checkpointed(values), kind(0))
 
 
-@lists("(list<duration>).sum() -> duration", metered=True)
-def total_duration(budget: Budget, values: list[Any]) -> Any:
-    return total(budget, values) if values else Duration(0)
+#: How each type that can be summed is checked for overflow.
+_SUMMABLE: dict[type, Callable[[Any], Any]] = {int: integer, UInt: unsigned, float: float, Duration: duration}
+
+for _kind, _zero in {"int": 0, "uint": UInt(0), "double": 0.0, "duration": Duration(0)}.items():
+    lists.add(f"(list<{_kind}>).sum() -> {_kind}", partial(_total, _zero), metered=True)
 
 
-@lists("(list<dyn>).indexOf(dyn) -> int", metered=True)
+@lists("(list<A>).indexOf(A) -> int", metered=True)
 def index_of(budget: Budget, values: list[Any], wanted: Any) -> int:
     _charge_scan(budget, values)
     return next((index for index, value in enumerate(values) if equal(budget, value, wanted)), -1)
 
 
-@lists("(list<dyn>).lastIndexOf(dyn) -> int", metered=True)
+@lists("(list<A>).lastIndexOf(A) -> int", metered=True)
 def last_index_of(budget: Budget, values: list[Any], wanted: Any) -> int:
     _charge_scan(budget, values)
     return next((index for index in reversed(range(len(values))) if equal(budget, values[index], wanted)), -1)
@@ -96,16 +98,16 @@ def _is_superset(budget: Budget, values: list[Any], others: list[Any]) -> bool:
     return all(any(equal(budget, value, other) for value in values) for other in others)
 
 
-sets.add("sets.contains(list<dyn>, list<dyn>) -> bool", _contains_all, metered=True, base_cost=8)
+sets.add("sets.contains(list<A>, list<A>) -> bool", _contains_all, metered=True, base_cost=8)
 
 
-@sets("sets.equivalent(list<dyn>, list<dyn>) -> bool", metered=True, base_cost=8)
+@sets("sets.equivalent(list<A>, list<A>) -> bool", metered=True, base_cost=8)
 def equivalent(budget: Budget, values: list[Any], others: list[Any]) -> bool:
     budget.spend(1 + 2 * len(values) * len(others))
     return _is_superset(budget, values, others) and _is_superset(budget, others, values)
 
 
-@sets("sets.intersects(list<dyn>, list<dyn>) -> bool", metered=True, base_cost=8)
+@sets("sets.intersects(list<A>, list<A>) -> bool", metered=True, base_cost=8)
 def intersects(budget: Budget, values: list[Any], others: list[Any]) -> bool:
     budget.spend(1 + len(values) * len(others))
     return any(equal(budget, value, other) for value in values for other in others)

@@ -9,8 +9,11 @@ from typing import Any
 from minik8s.apimachinery.cel.errors import Budget, Failure, NoSuchKey
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.values import (
+    MIN_INT,
     NO_SUCH_OVERLOAD,
     UNORDERED_ITEM_COST,
+    Optional,
+    Timestamp,
     Type,
     UnorderedList,
     duration,
@@ -18,6 +21,7 @@ from minik8s.apimachinery.cel.values import (
     find,
     has_key,
     integer,
+    is_scalar,
     list_index,
     lookup,
     timestamp,
@@ -27,6 +31,8 @@ from minik8s.apimachinery.cel.values import (
 from minik8s.util.preemption import checkpointed
 
 operators = Library()
+
+operators.declare("_&&_(bool, bool) -> bool", "_||_(bool, bool) -> bool", "_?_:_(bool, A, A) -> A")
 
 _SIZED = (str, bytes, list, dict)
 _INTEGER_TYPES = (("int", integer), ("uint", unsigned))
@@ -60,6 +66,8 @@ def _remainder(a: int, b: int) -> int:
     """Return the remainder with the dividend's sign, as Go does."""
     if b == 0:
         raise Failure("modulus by zero")
+    if a == MIN_INT and b == -1:
+        raise Failure("integer overflow")
     return abs(int(a)) % abs(int(b)) * (-1 if a < 0 else 1)
 
 
@@ -79,7 +87,7 @@ def divide(a: float, b: float) -> float:
 @operators(
     "_+_(string, string) -> string",
     "_+_(bytes, bytes) -> bytes",
-    "_+_(list<dyn>, list<dyn>) -> list<dyn>",
+    "_+_(list<A>, list<A>) -> list<A>",
     metered=True,
 )
 def join(budget: Budget, a: Any, b: Any) -> Any:
@@ -96,12 +104,12 @@ def join(budget: Budget, a: Any, b: Any) -> Any:
 
 @operators("_+_(timestamp, duration) -> timestamp", "_+_(duration, timestamp) -> timestamp")
 def add_to_timestamp(a: int, b: int) -> int:
-    return timestamp(int(a) + int(b))
+    return timestamp(int(a) + int(b), getattr(a, "offset", 0) or getattr(b, "offset", 0))
 
 
 @operators("_-_(timestamp, duration) -> timestamp")
-def subtract_from_timestamp(a: int, b: int) -> int:
-    return timestamp(int(a) - int(b))
+def subtract_from_timestamp(a: Timestamp, b: int) -> int:
+    return timestamp(int(a) - int(b), a.offset)
 
 
 @operators("_-_(timestamp, timestamp) -> duration", "_-_(duration, duration) -> duration")
@@ -128,9 +136,19 @@ def _register_comparisons() -> None:
     operand_types = [*product(numbers, numbers), *((kind, kind) for kind in ("bool", "timestamp", "duration"))]
     for symbol, compare in (("<", operator.lt), ("<=", operator.le), (">", operator.gt), (">=", operator.ge)):
         for a, b in operand_types:
-            operators.add(f"_{symbol}_({a}, {b}) -> bool", compare)
+            run = _as_doubles(compare) if "double" in (a, b) else compare
+            operators.add(f"_{symbol}_({a}, {b}) -> bool", run)
         for kind in ("string", "bytes"):
             operators.add(f"_{symbol}_({kind}, {kind}) -> bool", _with_cost(compare), metered=True)
+
+
+def _as_doubles(compare: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
+    def run(a: float, b: float) -> bool:
+        if math.isnan(a) or math.isnan(b):
+            raise Failure("NaN values cannot be ordered")
+        return compare(float(a), float(b))
+
+    return run
 
 
 def _with_cost(compare: Callable[[Any, Any], bool]) -> Callable[[Budget, Any, Any], bool]:
@@ -146,41 +164,41 @@ def _with_cost(compare: Callable[[Any, Any], bool]) -> Callable[[Budget, Any, An
 _register_comparisons()
 
 
-@operators("_==_(int, int) -> bool", "_==_(bool, bool) -> bool")
+@operators("_==_(int, int) -> bool", "_==_(bool, bool) -> bool", declared=False)
 def _equal_scalars(a: int, b: int) -> bool:
     return a == b
 
 
-@operators("_==_(string, string) -> bool", metered=True)
+@operators("_==_(string, string) -> bool", metered=True, declared=False)
 def _equal_strings(budget: Budget, a: str, b: str) -> bool:
     budget.spend((min(len(a), len(b)) + 9) // 10)
     return a == b
 
 
-@operators("_==_(dyn, dyn) -> bool", metered=True)
+@operators("_==_(A, A) -> bool", metered=True)
 def _equal(budget: Budget, a: Any, b: Any) -> bool:
     are_sized = isinstance(a, _SIZED) and isinstance(b, _SIZED)
     budget.spend_scan(min(len(a), len(b)) if are_sized else 1)
     return equal(budget, a, b)
 
 
-@operators("_!=_(dyn, dyn) -> bool", metered=True)
+@operators("_!=_(A, A) -> bool", metered=True)
 def not_equal(budget: Budget, a: Any, b: Any) -> bool:
     return not _equal(budget, a, b)
 
 
-@operators("@in(dyn, list<dyn>) -> bool", metered=True)
+@operators("@in(A, list<A>) -> bool", metered=True)
 def in_list(budget: Budget, value: Any, values: list[Any]) -> bool:
     budget.spend(len(values))
     return any(equal(budget, value, other) for other in values)
 
 
-@operators("@in(dyn, map<dyn,dyn>) -> bool")
+@operators("@in(A, map<A,B>) -> bool")
 def in_map(key: Any, values: dict[Any, Any]) -> bool:
     return type_name(key) not in ("list", "map") and has_key(values, key)
 
 
-@operators("_[_](list<dyn>, dyn) -> dyn")
+@operators("_[_](list<A>, int) -> A")
 def element(values: list[Any], key: Any) -> Any:
     index = list_index(key)
     if 0 <= index < len(values):
@@ -188,10 +206,8 @@ def element(values: list[Any], key: Any) -> Any:
     raise Failure(f"index out of bounds: {index}")
 
 
-@operators("_[_](dyn, dyn) -> dyn")
+@operators("_[_](map<A,B>, A) -> B")
 def entry(values: Any, key: Any) -> Any:
-    if isinstance(values, str | bytes | list):
-        raise Failure(NO_SUCH_OVERLOAD)
     try:
         return lookup(values, key)
     except KeyError:
@@ -200,26 +216,47 @@ def entry(values: Any, key: Any) -> Any:
         raise Failure(NO_SUCH_OVERLOAD) from None
 
 
-operators.add("_[?_](dyn, dyn) -> optional_type<dyn>", find)
-operators.add("_?._(dyn, string) -> optional_type<dyn>", find)
+for _signature in (
+    "_[_](optional_type<list<A>>, int) -> optional_type<A>",
+    "_[_](optional_type<map<A,B>>, A) -> optional_type<B>",
+    "_[?_](list<A>, int) -> optional_type<A>",
+    "_[?_](optional_type<list<A>>, int) -> optional_type<A>",
+    "_[?_](map<A,B>, A) -> optional_type<B>",
+    "_[?_](optional_type<map<A,B>>, A) -> optional_type<B>",
+    "_?._(dyn, string) -> optional_type<A>",
+):
+    operators.add(_signature, find)
+operators.add("_[?_](dyn, dyn) -> dyn", find, declared=False)
 
 
-@operators("@not_strictly_false(dyn) -> bool")
+@operators("_[_](dyn, dyn) -> dyn", declared=False)
+def index_dynamically(values: Any, key: Any) -> Any:
+    """Index a value whose type only shows at run time. There, a list takes any whole number, and a scalar has no keys."""
+    if isinstance(values, list):
+        return element(values, key)
+    if type(values) is Optional:
+        return find(values, key)
+    if is_scalar(values):
+        raise NoSuchKey(f"no such key: {key}")
+    return entry(values, key)
+
+
+@operators("@not_strictly_false(bool) -> bool")
 def not_false(value: Any) -> bool:
     return value is not False
 
 
-@operators("dyn(dyn) -> dyn")
+@operators("dyn(A) -> dyn")
 def dyn(value: Any) -> Any:
     return value
 
 
-@operators("type(dyn) -> type", base_cost=4)
+@operators("type(A) -> type<A>", base_cost=4)
 def type_of(value: Any) -> Type:
     return Type(type_name(value))
 
 
-@operators("cel.@mapInsert(map<dyn,dyn>, dyn, dyn) -> map<dyn,dyn>", base_cost=3)
+@operators("cel.@mapInsert(map<A,B>, A, B) -> map<A,B>", base_cost=3)
 def insert(values: dict[Any, Any], key: Any, value: Any) -> dict[Any, Any]:
     """Insert an entry into a comprehension's accumulator map, in place."""
     if isinstance(key, list | dict):
@@ -230,7 +267,7 @@ def insert(values: dict[Any, Any], key: Any, value: Any) -> dict[Any, Any]:
     return values
 
 
-@operators("cel.@mapInsert(map<dyn,dyn>, map<dyn,dyn>) -> map<dyn,dyn>", metered=True)
+@operators("cel.@mapInsert(map<A,B>, map<A,B>) -> map<A,B>", metered=True)
 def insert_all(budget: Budget, values: dict[Any, Any], more: dict[Any, Any]) -> dict[Any, Any]:
     budget.spend(1)
     budget.count_steps(len(more))

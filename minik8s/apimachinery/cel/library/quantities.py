@@ -1,6 +1,7 @@
 """The CEL quantity library: ``quantity("1Gi").isGreaterThan(quantity("500M"))``."""
 
 import operator
+import re
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.cel.errors import Budget, Failure
@@ -10,11 +11,32 @@ from minik8s.apimachinery.quantity import Quantity
 
 quantities = Library()
 _QUANTITY = "kubernetes.Quantity"
+_NANO = -9
+_MAX_DECIMAL_DIGITS = 18
+_MAX_BINARY_DIGITS = 14
+_BINARY_PREFIXES = "KMGTPE"
+_DIGITS = re.compile(r"[+-]?0*(\d*)\.?(\d*)(.?)").match
+
+
+def parse_quantity(text: str) -> Quantity:
+    """Parse a quantity with the scale that upstream gives it, which decides whether it counts as an integer.
+
+    Upstream keeps short numbers as they are written, and all others in nanos. Raises ValueError.
+    """
+    amount = quantity.parse(text)
+    match = _DIGITS(text)
+    assert match, "every part is optional"
+    digits = len(match[1]) or 1
+    if text.endswith("i"):
+        is_short = not match[2] and digits + 3 * (_BINARY_PREFIXES.index(match[3]) + 1) <= _MAX_BINARY_DIGITS
+    else:
+        is_short = digits + len(match[2]) <= _MAX_DECIMAL_DIGITS
+    return amount if is_short else Quantity(amount.unscaled * 10 ** (amount.scale - _NANO), _NANO, amount.format)
 
 
 def _try_parse(text: str) -> Quantity | None:
     try:
-        return quantity.parse(text)
+        return parse_quantity(text)
     except ValueError:
         return None
 
@@ -23,7 +45,7 @@ def _try_parse(text: str) -> Quantity | None:
 def parse(budget: Budget, text: str) -> Quantity:
     budget.spend_scan(len(text))
     try:
-        return quantity.parse(text)
+        return parse_quantity(text)
     except ValueError as error:
         raise Failure(str(error)) from None
 
@@ -35,8 +57,15 @@ def is_quantity(budget: Budget, text: str) -> bool:
 
 
 def _is_int64(amount: Quantity) -> bool:
-    """Report whether a quantity is an integer that fits in 64 bits."""
-    return amount == Quantity(amount.value) and MIN_INT <= amount.value <= MAX_INT
+    """Report whether a quantity fits in 64 bits and is held without a fraction. As upstream, ``1.0`` has one."""
+    return amount.scale >= 0 and MIN_INT <= amount.value <= MAX_INT
+
+
+def _add(one: Quantity, other: Quantity) -> Quantity:
+    """Add two quantities. A zero does not pass on its scale."""
+    if one.unscaled and other.unscaled:
+        return one + other
+    return other if other.unscaled else one
 
 
 @quantities(f"({_QUANTITY}).asInteger() -> int")
@@ -48,7 +77,7 @@ def as_integer(amount: Quantity) -> int:
 
 @quantities(f"({_QUANTITY}).asApproximateFloat() -> double")
 def as_float(amount: Quantity) -> float:
-    return float(amount.unscaled) * 10.0**amount.scale if amount.scale >= 0 else amount.unscaled / 10**-amount.scale
+    return amount.unscaled * (10.0**amount.scale if amount.scale >= 0 else 1 / 10.0**-amount.scale)
 
 
 quantities.add(f"({_QUANTITY}).isInteger() -> bool", _is_int64)
@@ -56,7 +85,7 @@ quantities.add(f"sign({_QUANTITY}) -> int", lambda amount: amount.sign)
 quantities.add(f"({_QUANTITY}).isGreaterThan({_QUANTITY}) -> bool", operator.gt)
 quantities.add(f"({_QUANTITY}).isLessThan({_QUANTITY}) -> bool", operator.lt)
 quantities.add(f"({_QUANTITY}).compareTo({_QUANTITY}) -> int", lambda one, other: (one > other) - (one < other))
-quantities.add(f"({_QUANTITY}).add({_QUANTITY}) -> {_QUANTITY}", operator.add)
-quantities.add(f"({_QUANTITY}).sub({_QUANTITY}) -> {_QUANTITY}", operator.sub)
-quantities.add(f"({_QUANTITY}).add(int) -> {_QUANTITY}", lambda amount, number: amount + Quantity(number))
-quantities.add(f"({_QUANTITY}).sub(int) -> {_QUANTITY}", lambda amount, number: amount - Quantity(number))
+quantities.add(f"({_QUANTITY}).add({_QUANTITY}) -> {_QUANTITY}", _add)
+quantities.add(f"({_QUANTITY}).sub({_QUANTITY}) -> {_QUANTITY}", lambda one, other: _add(one, -other))
+quantities.add(f"({_QUANTITY}).add(int) -> {_QUANTITY}", lambda amount, number: _add(amount, Quantity(number)))
+quantities.add(f"({_QUANTITY}).sub(int) -> {_QUANTITY}", lambda amount, number: _add(amount, Quantity(-number)))

@@ -6,6 +6,7 @@ from typing import Any
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
+from minik8s.apimachinery.regexpsyntax import to_re2
 from minik8s.util import optional
 
 regex = Library()
@@ -32,9 +33,10 @@ def _compile(pattern: str) -> Any:
 
     options = re2.Options()
     options.log_errors = False
-    options.max_mem = 1 << 20
+    has_unicode_class = "\\p" in pattern or "\\P" in pattern
+    options.max_mem = 32 << 20 if has_unicode_class else 1 << 20
     try:
-        return re2.compile(pattern, options)
+        return re2.compile(to_re2(pattern) if has_unicode_class else pattern, options)
     except re2.error as error:
         reason = error.args[0]
         text = reason.decode("utf-8", "replace") if isinstance(reason, bytes) else reason
@@ -56,9 +58,12 @@ def find_all(budget: Budget, text: str, pattern: str) -> list[str]:
 def find_some(budget: Budget, text: str, pattern: str, limit: int) -> list[str]:
     """Return up to ``limit`` matches, or all if it is negative."""
     matches: list[str] = []
+    end = -1
     for match in compiled(budget, text, pattern).finditer(text):
         if len(matches) == limit:
             break
         budget.count_steps(_MATCH_STEPS)
-        matches.append(match[0])
+        if match.end() != end:  # Go skips an empty match right after another match
+            matches.append(match[0])
+        end = match.end()
     return matches

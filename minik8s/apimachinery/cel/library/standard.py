@@ -1,6 +1,7 @@
 """CEL's standard functions: size, strings, conversions, timestamps and optionals."""
 
 import math
+import re
 from collections.abc import Callable
 from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any
@@ -16,11 +17,11 @@ from minik8s.apimachinery.cel.values import (
     MIN_INT,
     NO_SUCH_OVERLOAD,
     NONE,
+    ZERO_TIME,
     Duration,
     Optional,
     Timestamp,
     UInt,
-    duration,
     find,
     integer,
     timestamp,
@@ -30,11 +31,10 @@ from minik8s.apimachinery.cel.values import (
 from minik8s.util.strconv import parse_bool
 
 standard = Library()
-#: The ``string`` conversions, which we redeclare because Kubernetes adds overloads.
-conversions = Library()
 
-for _kind in ("string", "bytes", "list<dyn>", "map<dyn,dyn>"):
+for _kind in ("bytes", "list<A>", "map<A,B>", "string"):
     standard.add(f"size({_kind}) -> int", len)
+    standard.add(f"({_kind}).size() -> int", len)
 
 
 # --- strings --------------------------------------------------------------------------------------------------------
@@ -63,12 +63,15 @@ def ends_with(budget: Budget, text: str, part: str) -> bool:
     return text.endswith(part)
 
 
-@standard("matches(string, string) -> bool", metered=True)
+@standard("matches(string, string) -> bool", "(string).matches(string) -> bool", metered=True)
 def matches(budget: Budget, text: str, pattern: str) -> bool:
     return compiled(budget, text, pattern).search(text) is not None
 
 
 # --- conversions ---------------------------------------------------------------------------------------------------
+
+
+_DECIMAL = re.compile(r"([+-]?)(?=[0-9])0*+([0-9]{0,20})").fullmatch
 
 
 def _conversion_error(value: Any, target_type: str) -> Failure:
@@ -83,18 +86,22 @@ def to_bool(value: Any) -> bool:
     return boolean
 
 
-def _is_decimal(text: str) -> bool:
-    """Report whether ``text`` is an optionally signed decimal, short enough to fit in 64 bits."""
-    return len(text) <= 20 and text.isascii() and text.removeprefix("-").removeprefix("+").isdigit()
+def _parse_decimal(text: str) -> int | None:
+    """Parse an optionally signed decimal. Return None if it is invalid, or far too long for 64 bits."""
+    match = _DECIMAL(text)
+    return int(match[1] + (match[2] or "0")) if match else None
 
 
 @standard(*(f"int({kind}) -> int" for kind in ("int", "uint", "double", "string", "timestamp", "duration")))
 def to_int(value: Any) -> int:
     if isinstance(value, str):
-        if not _is_decimal(value) or not MIN_INT <= int(value) <= MAX_INT:
+        number = _parse_decimal(value)
+        if number is None or not MIN_INT <= number <= MAX_INT:
             raise _conversion_error(value, "int")
-        return int(value)
+        return number
     if isinstance(value, float):
+        if value == MIN_INT:  # Go excludes both ends of the range
+            raise Failure("integer overflow")
         return integer(_truncate(value, "integer overflow"))
     return int(value) // 10**9 if isinstance(value, Timestamp) else integer(int(value))
 
@@ -108,18 +115,23 @@ def _truncate(value: float, overflow: str) -> int:
 @standard(*(f"uint({kind}) -> uint" for kind in ("int", "uint", "double", "string")))
 def to_uint(value: Any) -> UInt:
     if isinstance(value, str):
-        if not value.isdecimal() or not _is_decimal(value) or int(value) > MAX_UINT:
+        number = _parse_decimal(value) if value.isdecimal() else None
+        if number is None or number > MAX_UINT:
             raise _conversion_error(value, "uint")
-        return UInt(value)
+        return UInt(number)
+    if value < 0:
+        raise Failure("unsigned integer overflow")
     return unsigned(_truncate(value, "unsigned integer overflow") if isinstance(value, float) else int(value))
 
 
 @standard(*(f"double({kind}) -> double" for kind in ("int", "uint", "double", "string")))
 def to_double(value: Any) -> float:
-    try:
+    if not isinstance(value, str):
         return float(value)
-    except ValueError:
-        raise _conversion_error(value, "double") from None
+    number = formatting.parse_double(value)
+    if number is None:
+        raise _conversion_error(value, "double")
+    return number
 
 
 _FORMATTERS: dict[type, Callable[[Any], str]] = {
@@ -130,7 +142,7 @@ _FORMATTERS: dict[type, Callable[[Any], str]] = {
 }
 
 
-@conversions(
+@standard(
     *(
         f"string({kind}) -> string"
         for kind in ("bool", "int", "uint", "double", "string", "bytes", "timestamp", "duration")
@@ -167,9 +179,9 @@ def to_timestamp(value: Any) -> Timestamp:
 
 @standard("duration(string) -> duration", "duration(int) -> duration", "duration(duration) -> duration", base_cost=25)
 def to_duration(value: Any) -> Duration:
-    if not isinstance(value, str):
-        return duration(value)
-    parsed = formatting.parse_duration(value)
+    if isinstance(value, Duration):
+        return value
+    parsed = formatting.parse_duration(value) if isinstance(value, str) else None  # upstream only declares the int
     if parsed is None:
         raise _conversion_error(value, "google.protobuf.Duration")
     return parsed
@@ -197,7 +209,7 @@ def _zone(name: str) -> tzinfo:
         if ":" in name:
             hours, minutes = map(int, name.lstrip("+-").split(":"))
             return timezone(timedelta(hours=hours, minutes=minutes) * (-1 if name[0] == "-" else 1))
-        return ZoneInfo(name or "UTC")
+        return ZoneInfo("UTC" if name in ("", "Local") else name)
     except (ValueError, KeyError, OSError, TypeError, RecursionError):
         raise Failure(f"unknown time zone {name}") from None
 
@@ -218,11 +230,10 @@ for _name, _accessor in _TIMESTAMP_ACCESSORS.items():
     )
 #: Nanoseconds in the unit of each duration accessor.
 _DURATION_UNITS = {"getHours": 3600 * 10**9, "getMinutes": 60 * 10**9, "getSeconds": 10**9, "getMilliseconds": 10**6}
-_MAX_EXACT_FLOAT = 2**52
 
 
 def _in_units(span: Duration, unit: int) -> int:
-    return int(span / unit) if abs(span) < _MAX_EXACT_FLOAT else int(span) // unit
+    return abs(int(span)) // unit * (-1 if span < 0 else 1)
 
 
 for _name, _unit in _DURATION_UNITS.items():
@@ -232,52 +243,53 @@ for _name, _unit in _DURATION_UNITS.items():
 # --- optional values -----------------------------------------------------------------------------------------------
 
 
-@standard("optional.none() -> optional_type<dyn>")
+@standard("optional.none() -> optional_type<A>")
 def none() -> Optional:
     return NONE
 
 
-standard.add("optional.of(dyn) -> optional_type<dyn>", Optional)
+standard.add("optional.of(A) -> optional_type<A>", Optional)
 
 
-@standard("optional.ofNonZeroValue(dyn) -> optional_type<dyn>")
+@standard("optional.ofNonZeroValue(A) -> optional_type<A>")
 def of_non_zero(value: Any) -> Optional:
-    return Optional(value) if value else NONE
+    """Wrap a value unless it is its type's zero. That of a timestamp is the year 1, and library types have none."""
+    if isinstance(value, Timestamp):
+        return NONE if value == ZERO_TIME else Optional(value)
+    has_zero = value is None or isinstance(value, int | float | str | bytes | list | dict)
+    return NONE if has_zero and not value else Optional(value)
 
 
-@standard("(optional_type<dyn>).hasValue() -> bool")
+@standard("(optional_type<A>).hasValue() -> bool")
 def has_value(one: Optional) -> bool:
     return one.present
 
 
-@standard("(optional_type<dyn>).value() -> dyn")
+@standard("(optional_type<A>).value() -> A")
 def value_of(one: Optional) -> Any:
     if not one.present:
         raise Failure("optional.none() dereference")
     return one.value
 
 
-@standard("(optional_type<dyn>).or(optional_type<dyn>) -> optional_type<dyn>")
-def either(one: Optional, other: Optional) -> Optional:
-    return one if one.present else other
+standard.declare("(optional_type<A>).or(optional_type<A>) -> optional_type<A>", "(optional_type<A>).orValue(A) -> A")
 
 
-@standard("(optional_type<dyn>).orValue(dyn) -> dyn")
-def or_value(one: Optional, other: Any) -> Any:
-    return one.value if one.present else other
-
-
-@standard("(list<dyn>).first() -> optional_type<dyn>")
+@standard("(list<A>).first() -> optional_type<A>")
 def first(values: list[Any]) -> Optional:
     return find(values, 0)
 
 
-@standard("(list<dyn>).last() -> optional_type<dyn>")
+@standard("(list<A>).last() -> optional_type<A>")
 def last(values: list[Any]) -> Optional:
     return find(values, len(values) - 1)
 
 
-@standard("optional.unwrap(list<dyn>) -> list<dyn>", "(list<dyn>).unwrapOpt() -> list<dyn>", metered=True)
+@standard(
+    "optional.unwrap(list<optional_type<A>>) -> list<A>",
+    "(list<optional_type<A>>).unwrapOpt() -> list<A>",
+    metered=True,
+)
 def unwrap(budget: Budget, values: list[Optional]) -> list[Any]:
     budget.spend(1)
     budget.count_steps(len(values))

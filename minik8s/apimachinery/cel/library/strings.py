@@ -1,15 +1,9 @@
 """CEL's strings extension at version 2, which Kubernetes uses. Indexes count characters, not bytes."""
 
-import math
-from collections.abc import Callable
-from itertools import takewhile
-from typing import Any
-
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.formatting import quote
 from minik8s.apimachinery.cel.functions import Library
-from minik8s.apimachinery.cel.library.standard import search_cost, to_string
-from minik8s.apimachinery.cel.values import Duration, Timestamp, Type, UInt, type_name
+from minik8s.apimachinery.cel.library.standard import search_cost
 
 strings = Library()
 
@@ -121,11 +115,11 @@ def tail(budget: Budget, text: str, start: int) -> str:
 @strings("(string).substring(int, int) -> string", metered=True)
 def substring(budget: Budget, text: str, start: int, end: int) -> str:
     budget.spend_scan(len(text))
+    if end < start <= len(text):
+        raise Failure(f"invalid substring range. start: {start}, end: {end}")
     for index in (start, end):
         if not 0 <= index <= len(text):
             raise Failure(f"index out of range: {index}")
-    if start > end:
-        raise Failure(f"invalid substring range. start: {start}, end: {end}")
     return text[start:end]
 
 
@@ -147,110 +141,3 @@ def join_with(budget: Budget, texts: list[str], separator: str) -> str:
 def quoted(budget: Budget, text: str) -> str:
     budget.spend_scan(len(text))
     return quote(text)
-
-
-# --- format --------------------------------------------------------------------------------------------------------
-
-
-@strings("(string).format(list<dyn>) -> string", metered=True)
-def format_text(budget: Budget, pattern: str, arguments: list[Any]) -> str:
-    """Implement ``format`` with the verbs ``%s %d %f %e %b %x %X %o``, and a precision for ``%f`` and ``%e``."""
-    budget.spend_scan(len(pattern))
-    output: list[str] = []
-    rest = pattern
-    used = 0
-    while rest:
-        budget.count_steps(1 + len(rest) // 1000)  # the rest is copied
-        literal, percent, rest = rest.partition("%")
-        output.append(literal)
-        if rest.startswith("%"):
-            output.append("%")
-            rest = rest[1:]
-        elif percent:
-            if not rest:
-                raise Failure("unexpected end of string")
-            if used >= len(arguments):
-                raise Failure(f"index {used} out of range")
-            precision, clause, rest = _parse_clause(rest)
-            output.append(_format_clause(budget, clause, precision, arguments[used]))
-            budget.count_steps(len(output[-1]) // 10)
-            used += 1
-    return "".join(output)
-
-
-def _parse_clause(rest: str) -> tuple[int, str, str]:
-    """Parse the text after a ``%``, and return the precision, the verb and the remaining text."""
-    precision = 6
-    if rest.startswith("."):
-        digits = "".join(takewhile("0123456789".__contains__, rest[1:4]))
-        if not digits:
-            raise Failure("could not parse formatting clause: error while parsing precision")
-        precision = int(digits)
-        rest = rest[1 + len(digits) :]
-    if not rest or rest[0] not in _CLAUSES:
-        raise Failure(f'could not parse formatting clause: unrecognized formatting clause "{rest[:1]}"')
-    return precision, rest[0], rest[1:]
-
-
-def _format_clause(budget: Budget, clause: str, precision: int, value: Any) -> str:
-    accepted_types, write = _CLAUSES[clause]
-    if accepted_types and type(value) not in accepted_types:
-        raise Failure(f"error during formatting: {_TYPE_ERRORS[clause]}, was given {type_name(value)}")
-    return write(budget, value, precision)
-
-
-def text_of(budget: Budget, value: Any) -> str:
-    """Format a value for ``%s``. Strings inside lists and maps are quoted."""
-    budget.count_steps(1)
-    if value is None:
-        return "null"
-    if isinstance(value, list):
-        return "[" + ", ".join(_format_nested(budget, item) for item in value) + "]"
-    if isinstance(value, dict):
-        pairs = [(_format_nested(budget, key), _format_nested(budget, item)) for key, item in value.items()]
-        return "{" + ", ".join(f"{key}:{item}" for key, item in sorted(pairs)) + "}"
-    if isinstance(value, Type):
-        return value.name
-    if type(value) not in (bool, int, UInt, float, str, bytes, Timestamp, Duration):
-        raise Failure(
-            "error during formatting: string clause can only be used on strings, bools, bytes, ints, doubles, "
-            f"maps, lists, types, durations, and timestamps, was given {type_name(value)}"
-        )
-    return to_string(budget, value)
-
-
-def _format_nested(budget: Budget, value: Any) -> str:
-    text = text_of(budget, value)
-    budget.count_steps(len(text) // 10)
-    if isinstance(value, str) or (isinstance(value, float) and not math.isfinite(value)):
-        return quote(text)
-    return "b" + quote(text) if isinstance(value, bytes) else text
-
-
-def _hex(value: Any, verb: str) -> str:
-    if isinstance(value, str | bytes):
-        data = value.encode() if isinstance(value, str) else value
-        return data.hex() if verb == "x" else data.hex().upper()
-    return format(value, verb)
-
-
-#: Verb -> (the types that it accepts, or none for all; a formatter that takes budget, value and precision)
-_CLAUSES: dict[str, tuple[tuple[type, ...], Callable[[Budget, Any, int], str]]] = {
-    "s": ((), lambda budget, value, _: text_of(budget, value)),
-    "d": ((int, UInt), lambda _, value, __: str(value)),
-    "f": ((float,), lambda _, value, precision: f"{value:,.{precision}f}"),
-    "e": ((float,), lambda _, value, precision: f"{value:.{precision}e}"),
-    "b": ((int, UInt, bool), lambda _, value, __: format(int(value), "b")),
-    "o": ((int, UInt), lambda _, value, __: format(value, "o")),
-    "x": ((int, UInt, str, bytes), lambda _, value, __: _hex(value, "x")),
-    "X": ((int, UInt, str, bytes), lambda _, value, __: _hex(value, "X")),
-}
-_TYPE_ERRORS = {
-    "d": "decimal clause can only be used on integers",
-    "f": "fixed-point clause can only be used on doubles",
-    "e": "scientific clause can only be used on doubles",
-    "b": "only integers and bools can be formatted as binary",
-    "o": "octal clause can only be used on integers",
-    "x": "only integers, byte buffers, and strings can be formatted as hex",
-    "X": "only integers, byte buffers, and strings can be formatted as hex",
-}

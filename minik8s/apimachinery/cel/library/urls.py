@@ -1,6 +1,7 @@
 """The CEL URL library: ``url("https://example.com:80/").getHost()``."""
 
-from urllib.parse import parse_qs, quote, urlsplit
+import re
+from urllib.parse import parse_qs, quote, unquote_to_bytes, urlsplit
 
 from minik8s.apimachinery.cel import formatting
 from minik8s.apimachinery.cel.errors import Budget, Failure
@@ -12,7 +13,9 @@ urls = Library()
 _URL = "kubernetes.URL"
 _is_uri = format_named("uri")
 assert _is_uri
-_UNESCAPED_IN_PATH = "/$&+,:;=@%!*'()~-._"
+#: Go drops a pair of a query that has a semicolon or a broken escape.
+_UNPARSABLE = re.compile(r";|%(?![0-9a-fA-F]{2})").search
+_IS_ESCAPED = re.compile(r"[\w!$&'()*+,;=:@\[\]%/.~-]*", re.ASCII).fullmatch
 
 
 def url_error(text: str) -> str:
@@ -33,6 +36,13 @@ def _split_host_port(host: str) -> tuple[str, str]:
     return host.removeprefix("[").removesuffix("]"), port
 
 
+def _escaped_path(path: str) -> str:
+    """Return a path as it was written if all of it is escaped, else escape it anew. ``mailto:a`` has no path."""
+    if not path.startswith("/"):
+        return path if path == "*" else ""
+    return path if _IS_ESCAPED(path) else quote(unquote_to_bytes(path), safe="$&+,/:;=@")
+
+
 @named(_URL)
 class Url:
     """A parsed URL, with the fields of Go's ``url.URL``."""
@@ -44,7 +54,7 @@ class Url:
         self.scheme = parts.scheme
         self.host = parts.netloc.rpartition("@")[2]
         self.hostname, self.port = _split_host_port(self.host)
-        self.path = quote(parts.path, safe=_UNESCAPED_IN_PATH)
+        self.path = _escaped_path(parts.path)
         self.query = parts.query
 
     def __eq__(self, other: object) -> bool:
@@ -82,4 +92,5 @@ urls.add(f"({_URL}).getEscapedPath() -> string", lambda url: url.path)
 def get_query(budget: Budget, url: Url) -> dict[str, list[str]]:
     budget.spend(1)
     budget.count_steps(len(url.query) // 5)
-    return parse_qs(url.query, keep_blank_values=True)
+    pairs = (pair for pair in url.query.split("&") if not _UNPARSABLE(pair))
+    return parse_qs("&".join(pairs), keep_blank_values=True)

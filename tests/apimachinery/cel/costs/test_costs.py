@@ -5,15 +5,15 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.cel.costs import estimate_cost, shape
-from minik8s.apimachinery.cel.schemas import Types, as_resource
+from minik8s.apimachinery.cel.schemas import as_resource, schema_type
 from minik8s.apimachinery.meta import Object
 
 
 def cost(schema: Object, rule: str) -> int:
-    types, size = Types(), shape(schema)
-    kind = types.register(schema)
+    size = shape(schema)
+    kind = schema_type(schema, "selfType")
     assert size is not None
-    return estimate_cost(rule, {"self": kind, "oldSelf": kind}, types.pool, size)
+    return estimate_cost(rule, {"self": kind, "oldSelf": kind}, size)
 
 
 def of(kind: str) -> Object:

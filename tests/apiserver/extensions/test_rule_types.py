@@ -1,0 +1,58 @@
+"""The types that a CRD's rules are checked against, and stored rules that do not fit them."""
+
+import pytest
+
+from minik8s.apiserver.extensions.rules import rules, validate_rules
+
+STRING = {"type": "string"}
+
+
+def fields(**properties):
+    return {"type": "object", "properties": properties}
+
+
+def ruled(schema, rule, **more):
+    return fields(spec={**schema, "x-kubernetes-validations": [{"rule": rule, **more}]})
+
+
+def embedded(**properties):
+    return {**fields(**properties), "x-kubernetes-embedded-resource": True}
+
+
+METADATA = fields(name=STRING, generateName=STRING, namespace=STRING)
+RESERVED = fields(namespace={**STRING, "maxLength": 5})
+
+
+@pytest.mark.parametrize(
+    ("schema", "error"),
+    [
+        (ruled(fields(on={"type": "boolean"}), "oldSelf.hasValue() ? oldSelf.value().on : true", optionalOldSelf=True), ""),
+        (ruled(STRING, "self == oldSelf", optionalOldSelf=True), "applied to '(string, optional_type(string))'"),
+        (ruled({"x-kubernetes-preserve-unknown-fields": True}, "true"), "failed to construct type information"),
+        (ruled({"type": "integer", "default": 1}, "self > oldSelf"), "failed rule: self > oldSelf"),
+        (ruled({**STRING, "default": "a"}, "oldSelf.hasValue()", optionalOldSelf=True), "failed rule"),
+        (ruled(embedded(apiVersion=STRING, kind=STRING, metadata=METADATA), "self.metadata.namespace == 'a'"), ""),
+        (ruled(embedded(metadata=METADATA), "self.metadata.namespace == 'a'"), "undefined field 'namespace'"),
+        (ruled(RESERVED, "self.__namespace__.matches('a')"), ""),
+        (ruled(RESERVED, "self.namespace.matches('a')"), "exceeds budget"),
+    ],
+)  # fmt: skip
+def test_rule_is_checked_against_its_schema(schema, error):
+    details = " ".join(error.detail for error in validate_rules(schema, "schema"))
+    assert error in details
+    assert bool(details) == bool(error)
+
+
+def test_stored_rule_that_no_longer_compiles_still_decides():
+    schema = ruled(STRING, "self in ['auto', 0]")
+    assert validate_rules(schema, "schema")
+    assert not rules(schema).validate({"spec": "auto"})
+    assert [error.detail for error in rules(schema).validate({"spec": "b"})] == ["failed rule: self in ['auto', 0]"]
+
+
+def test_ratcheted_violation_becomes_a_warning():
+    validator = rules(ruled(STRING, "self == 'a'"))
+    new = {"spec": "b"}
+    assert not validator.validate(new, {"spec": "b"})
+    assert validator.take_warnings(new) == ["""spec: Invalid value: "b": failed rule: self == 'a'"""]
+    assert not validator.take_warnings(new)
