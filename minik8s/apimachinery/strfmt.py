@@ -163,8 +163,8 @@ _UNITS = (
 
 
 def parse_duration(text: str) -> int | None:
-    """Return the nanoseconds of a Go duration (``1h30m``), or the sum of the Scala-style ones (``3 days``) that the text
-    contains. Return None if it has neither.
+    """Return the nanoseconds of a Go duration (``1h30m``), or the sum of the Scala-style ones (``3 days``) that the
+    text contains. Return None if it has neither.
     """
     nanoseconds = parse_nanoseconds(text)
     if nanoseconds is not None and abs(nanoseconds) <= MAX_NANOSECONDS:

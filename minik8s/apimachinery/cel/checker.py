@@ -234,16 +234,16 @@ class Checker:
     def _loop_variables(self, node: Comprehension) -> dict[str, CelType]:
         kind = self._unifier.resolve(node.range.type)
         if kind.name == "list":
-            first, second = INT if node.second else kind.parameters[0], kind.parameters[0]
-        elif kind.name == "map":
-            first, second = kind.parameters
-        elif kind.is_variable or kind in (DYN, ERROR):
+            item = kind.parameters[0]
+            return {node.variable: INT, node.second: item} if node.second else {node.variable: item}
+        if kind.name == "map":
+            return {node.variable: kind.parameters[0], node.second: kind.parameters[1]}
+        if kind.is_variable or kind in (DYN, ERROR):
             self._unifier.unify([DYN], [kind])
-            first = second = DYN
-        else:
-            why = "cannot be range of a comprehension (must be list, map, or dynamic)"
-            first = second = self._report(node.range.position, f"expression of type '{kind}' {why}")
-        return {node.variable: first, node.second: second}
+            return {node.variable: DYN, node.second: DYN}
+        why = "cannot be range of a comprehension (must be list, map, or dynamic)"
+        self._report(node.range.position, f"expression of type '{kind}' {why}")
+        return {node.variable: ERROR, node.second: ERROR}
 
 
 def _qualified_name(node: Node) -> str:

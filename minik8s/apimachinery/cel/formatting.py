@@ -73,7 +73,8 @@ def format_timestamp(moment: Timestamp) -> str:
     """Format a timestamp as RFC 3339 with the offset that it was parsed with, and without trailing zeros."""
     fraction = f".{moment % 10**9:09d}".rstrip("0").rstrip(".")
     hours, minutes = divmod(abs(moment.offset), 60)
-    zone = f"{'-' if moment.offset < 0 else '+'}{hours:02d}:{minutes:02d}" if moment.offset else "Z"
+    sign = "-" if moment.offset < 0 else "+"
+    zone = f"{sign}{hours:02d}:{minutes:02d}" if moment.offset else "Z"
     local = timestamp(moment + moment.offset * 60 * 10**9).datetime()
     return local.strftime("%Y-%m-%dT%H:%M:%S").rjust(19, "0") + fraction + zone
 

@@ -231,7 +231,7 @@ operators.add("_[?_](dyn, dyn) -> dyn", find, declared=False)
 
 @operators("_[_](dyn, dyn) -> dyn", declared=False)
 def index_dynamically(values: Any, key: Any) -> Any:
-    """Index a value whose type only shows at run time. There, a list takes any whole number, and a scalar has no keys."""
+    """Index a value of type ``dyn``. A list then takes any whole number, and a scalar has no keys."""
     if isinstance(values, list):
         return element(values, key)
     if type(values) is Optional:
