@@ -66,7 +66,7 @@
 - why: the same refusal, but with one cause more or less
   question: 'ip="x"$|versions/0/name="V_1"$|auditAnnotations=.*a b|spec/matchConditions=|update spec/schedulingGates=|^events: create from an empty|update data=null$|^jobs: create with a (bad|long) name$|addressType="IPv6"$|^resourceclaims: update spec/devices|^lamps: create with no name$'
 - why: the same refusal, but an empty value, a path or a kind is written otherwise
-  question: '^(customresourcedefinitions|ingressclasses|lamps): \w+ (from an empty object|spec=null|another kind|its kind)$|spec/rules=\[\]$|^runtimeclasses: .*tolerations|params.a == 1'
+  question: '^(customresourcedefinitions|ingressclasses|lamps): \w+ (from an empty object|spec=null|another kind|its kind)$|spec/rules=\[\]$|^runtimeclasses: .*tolerations'
 - why: a warning is missing, or one too many
   question: '^endpoints: patch as'
 - why: other columns
