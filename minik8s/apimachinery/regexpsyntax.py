@@ -81,4 +81,6 @@ def _unicode_class(token: str, in_class: bool) -> str:
         return union if in_class else f"[{union}]"
     # RE2 capitalizes its categories and scripts. It spells a script such as Old_Italic as Unicode does.
     known = _CATEGORIES.get(key) or (name.capitalize() if name.islower() or name.isupper() else name)
-    return token if known == name else rf"\{'P' if negated else 'p'}{{{known}}}"
+    if known == name:
+        return token
+    return rf"\{'P' if negated else 'p'}{{{known}}}"

@@ -45,7 +45,8 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     options: Object = eviction.get("deleteOptions") or {}
     dry_run = decode.dry_run(request, options)
     if write_options.dry_run and "deleteOptions" in eviction:
-        options = eviction["deleteOptions"] = options | {"dryRun": ["All"]}
+        options = options | {"dryRun": ["All"]}
+        eviction["deleteOptions"] = options
     await context.admission.validate(attributes)
 
     pod = await find_pod(request, endpoint)
