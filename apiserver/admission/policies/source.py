@@ -88,7 +88,7 @@ class PolicySource(Generic[P]):
                 try:
                     if await binding.criteria.match(attributes, rows, self._labels_of) is None:
                         continue
-                    selected_params = self._params(policy, binding, attributes)
+                    selected_params = await self._params(policy, binding, attributes)
                 except (StatusError, ConfigurationError) as error:
                     invocations.append(
                         Invocation(policy, binding, row, failure=f"failed to configure binding: {error}")
@@ -97,11 +97,14 @@ class PolicySource(Generic[P]):
                 invocations += [Invocation(policy, binding, row, param) for param in selected_params]
         return invocations
 
-    def _params(self, policy: P, binding: Binding, attributes: Attributes) -> list[Object | None]:
+    async def _params(self, policy: P, binding: Binding, attributes: Attributes) -> list[Object | None]:
         if policy.param_kind is None:
             return [None]
         endpoint = endpoint_of(self.context, policy.param_kind)
-        return [None] if binding.params is None else [*params(endpoint, binding.params, attributes.namespace)]
+        if binding.params is None:
+            return [None]
+        await endpoint.cacher.wait_for(0)  # a version that a webhook converts is cached only when it is read
+        return [*params(endpoint, binding.params, attributes.namespace)]
 
     async def values(self, attributes: Attributes, row: Resource) -> dict[str, Any]:
         """Return the values of the CEL variables for a request, except ``params``."""

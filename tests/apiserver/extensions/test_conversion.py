@@ -83,6 +83,36 @@ async def test_a_webhook_converts_between_versions(api: Api, namespace: str, pki
         await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")
 
 
+async def test_a_policy_gets_parameters_that_nobody_has_read_in_their_version(
+    api: Api, namespace: str, pki: Pki
+) -> None:
+    async with webhook_server.running(pki) as hooks, AsyncExitStack() as cleanup:
+        old, new = version("v1", schema(address=TEXT)), version("v2", schema(host=TEXT, port=NUMBER), storage=False)
+        crd = definition("limits", "Limit", old, new)
+        webhook = {"clientConfig": hooks.on("/convert", convert), "conversionReviewVersions": ["v1"]}
+        crd["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
+        await establish(api, crd)
+        cleanup.push_async_callback(api.call, "DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")
+        group = crd["spec"]["group"]
+        limit = {"apiVersion": f"{group}/v1", "kind": "Limit", "metadata": {"name": "a"}, "spec": {"address": "a:80"}}
+        await api.create(f"/apis/{group}/v1/namespaces/{namespace}/limits", limit)
+        rule = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
+        policy = {
+            "paramKind": {"apiVersion": f"{group}/v2", "kind": "Limit"},
+            "matchConstraints": {"resourceRules": [rule]},
+            "validations": [{"expression": "false", "messageExpression": "'port ' + string(params.spec.port)"}],
+        }
+        reference = {"name": "a", "parameterNotFoundAction": "Allow"}
+        binding = {"policyName": namespace, "validationActions": ["Deny"], "paramRef": reference}
+        for plural, spec in (("policies", policy), ("policybindings", binding)):
+            path = f"/apis/admissionregistration.k8s.io/v1/validatingadmission{plural}"
+            await api.create(path, {"metadata": {"name": namespace}, "spec": spec})
+            cleanup.push_async_callback(api.call, "DELETE", f"{path}/{namespace}")
+            await api.synced(path)
+        refused = await api.create(f"/api/v1/namespaces/{namespace}/configmaps", {"metadata": {"name": "a"}}, 422)
+        assert refused["message"].endswith("port 80")
+
+
 async def test_response_to_a_write_lacks_what_the_storage_version_loses(api: Api, namespace: str, pki: Pki) -> None:
     async with webhook_server.running(pki) as hooks:
         old = version("v1", schema(address=TEXT))
