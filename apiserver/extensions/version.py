@@ -12,8 +12,10 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, UndecodableKindError, decode, definition
 from minik8s.apimachinery.schema.definitions import Schema
+from minik8s.apimachinery.schema.path import Path
 from minik8s.apimachinery.versions import rank
 from minik8s.apiserver.extensions.schema import Structural
+from minik8s.apiserver.extensions.schema.embedded import decode_embedded
 from minik8s.util.preemption import checkpoint
 
 _METADATA = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
@@ -60,6 +62,9 @@ class Version:
         except DecodeError as error:
             raise self._decode_error(str(error)) from None
         return {"apiVersion": obj.pop("apiVersion", ""), "kind": obj.pop("kind"), "metadata": metadata, **obj}, unknown
+
+    def decode_embedded(self, content: Object) -> None:
+        decode_embedded(self.structural.root, content, Path())
 
     def read(self, obj: Object) -> Object:
         """Prune and default an object of this version that came from the store, not from a client."""

@@ -6,8 +6,6 @@ resource, and spec on ``/status``. The tables here list the exceptions.
 Each manager's fields are in the API version of its last write, so a write is compared in all those versions.
 """
 
-from typing import TYPE_CHECKING, cast
-
 from minik8s.apimachinery.apply import FieldManager, fields
 from minik8s.apimachinery.apply.fieldmanager import Converter
 from minik8s.apimachinery.apply.fieldset import FieldSet
@@ -15,9 +13,6 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource, served
 from minik8s.apimachinery.schema import Schema, schema_for
 from minik8s.apiserver.registry import CONVERSIONS, Strategy
-
-if TYPE_CHECKING:
-    from minik8s.apiserver.extensions.version import Version
 
 _NOT_WRITTEN: dict[tuple[str, str], FieldSet] = {
     ("APIService", "status"): fields("spec", "metadata"),
@@ -92,7 +87,8 @@ def _custom_versions_with_reset(strategy: Strategy, subresource: str) -> list[st
     names = [strategy.resource.api_version]
     if subresource == "status":
         for row in strategy.defined_versions:
-            facts = cast("Version", row.definition).facts
+            assert row.definition is not None
+            facts = row.definition.facts
             if "status" in row.subresources and (facts["served"] or facts["storage"]):
                 names.append(row.api_version)
     return names

@@ -4,17 +4,11 @@ A request's body loses its unknown fields and nulls when it is decoded. As upstr
 both until it is stored. So validation refuses its nulls, and admission and ``generation`` see its unknown fields.
 """
 
-from typing import TYPE_CHECKING, cast
-
 import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import decode_typed
-from minik8s.apimachinery.schema.path import Path
-
-if TYPE_CHECKING:
-    from minik8s.apiserver.extensions.version import Version
 
 _HEAD = ("apiVersion", "kind", "metadata")
 
@@ -24,11 +18,10 @@ def decode_unpruned(document: Object, resource: Resource) -> Object:
 
     Call ``prune`` before the result is stored.
     """
-    from minik8s.apiserver.extensions.schema.embedded import decode_embedded  # noqa: PLC0415 - only with CRDs
-
+    assert resource.definition is not None
     head = decode_typed({name: document[name] for name in _HEAD if name in document}, resource).obj
     content: Object = orjson.loads(orjson.dumps({name: value for name, value in document.items() if name not in _HEAD}))
-    decode_embedded(cast("Version", resource.definition).structural.root, content, Path())
+    resource.definition.decode_embedded(content)
     return head | content
 
 

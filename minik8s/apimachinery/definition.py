@@ -8,6 +8,8 @@ class Definition(Protocol):
 
     revision: str
     """An opaque version that changes whenever the CustomResourceDefinition changes."""
+    facts: dict[str, Any]
+    """This version's entry in ``spec.versions``, without its schema."""
 
     @property
     def schema(self) -> Any:
@@ -15,3 +17,6 @@ class Definition(Protocol):
 
     def decode(self, value: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
         """Return the object in its stored form, and the paths of its unknown fields."""
+
+    def decode_embedded(self, content: dict[str, Any]) -> None:
+        """Decode, in place, the metadata of the resources that are embedded in an object."""
