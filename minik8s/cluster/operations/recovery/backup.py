@@ -6,6 +6,7 @@ then ``store.db``, a snapshot in etcd's format. A restored directory is to ``up`
 
 import asyncio
 import contextlib
+import copy
 import gzip
 import os
 import shlex
@@ -97,9 +98,10 @@ def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
         (scratch / _HEADER).write_bytes(orjson.dumps(header))
 
         copies = scratch / flagfiles.FOLDER
-        userfiles.embed(spec, home, location, copies, progress)
+        saved_spec = copy.deepcopy(spec)  # its flags will name files that only the backup has
+        userfiles.embed(saved_spec, home, location, copies, progress)
         added = {str(path.relative_to(scratch)): path for path in (copies, *copies.iterdir())}
-        (scratch / home.spec_file.name).write_bytes(orjson.dumps(spec.as_dict()))
+        (scratch / home.spec_file.name).write_bytes(orjson.dumps(saved_spec.as_dict()))
         added |= {name: scratch / name for name in (home.spec_file.name, _STORE)}
         left_out = _left_out(contents, home, progress) | {_HEADER, *added} | _store_files(home)
         with statefile.writing(file) as output, tarfile.open(fileobj=output, mode="w:gz", compresslevel=1) as tar:
