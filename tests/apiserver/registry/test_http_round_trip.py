@@ -5,7 +5,6 @@ import copy
 
 import pytest
 
-from minik8s.apimachinery import meta
 from minik8s.apimachinery.resources import RESOURCES, by_kind
 from tests.apiserver.conftest import Api
 from tests.apiserver.registry.made import Object
@@ -24,7 +23,9 @@ def is_settled(obj: Object) -> bool:
     """Return whether the server has written the status that it adds shortly after creating the object."""
     if obj["kind"] == "FlowSchema":
         return any(c["type"] == "Dangling" for c in obj["status"].get("conditions", ()))
-    return obj["kind"] != "CustomResourceDefinition" or meta.condition_is_true(obj, "Established")
+    if obj["kind"] == "CustomResourceDefinition":  # the sample's caBundle is a placeholder, so it is never established
+        return any(c["reason"] == "InvalidCABundle" for c in obj["status"].get("conditions") or ())
+    return True
 
 
 @pytest.mark.parametrize("obj", OBJECTS, ids=lambda o: f"{o['apiVersion']}-{o['kind']}")

@@ -108,6 +108,7 @@ def test_host_port_of_a_sidecar_is_not_forwarded() -> None:
     assert port_mappings(pod(init=[sidecar])) == []
 
 
+@pytest.mark.linux
 def test_volume_at_the_message_path_is_covered_and_yet_gives_the_message(node: NodeSettings, tmp_path: Path) -> None:
     of = pod()
     file = tmp_path / "volume" / "message"
