@@ -9,6 +9,7 @@ from minik8s.apimachinery import errors, names
 from minik8s.apimachinery.errors import FieldError, StatusError, invalid_value
 from minik8s.apimachinery.meta import FOREGROUND_FINALIZER, ORPHAN_FINALIZER, Object
 from minik8s.apimachinery.resources import Resource
+from minik8s.apiserver.encoding.numbers import without_whole_floats
 from minik8s.apiserver.extensions.columns import columns
 from minik8s.apiserver.extensions.scale import CustomScaling, at
 from minik8s.apiserver.extensions.schema.reporting import format_value
@@ -143,7 +144,7 @@ class CustomStrategy(Strategy):
 
 def _canonicalize(obj: Object) -> None:
     """Turn ``3.0`` into ``3``, as Go does when it writes an object. Validation comes first: it tells the two apart."""
-    obj.update(jsonvalue.without_whole_floats(_content(obj)))
+    obj.update(without_whole_floats(_content(obj)))
 
 
 def _content(obj: Object) -> Object:

@@ -14,6 +14,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_json, parse_yaml
 from minik8s.apiserver.admission.chain import Chain
 from minik8s.apiserver.encoding.negotiation import require_acceptable
+from minik8s.apiserver.encoding.numbers import without_whole_floats
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import create_object, object_response, set_namespace
@@ -23,7 +24,6 @@ from minik8s.apiserver.registry.unstructured import decode_unpruned
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 from minik8s.apiserver.timeslice import sliced
-from minik8s.util.formats import jsonvalue
 
 #: The most attempts if the object is created or deleted concurrently.
 _ATTEMPTS = 5
@@ -109,7 +109,7 @@ async def read_configuration(request: Request, options: Options) -> Object:
         raise errors.bad_request("error strict decoding YAML: error converting YAML to JSON: " + ", ".join(duplicates))
     if options.validation == "Warn":
         request.warnings += [f"error converting YAML to JSON: {text}" for text in duplicates]
-    return await sliced(jsonvalue.without_whole_floats, config)  # as upstream, which converts YAML to JSON
+    return await sliced(without_whole_floats, config)  # as upstream, which converts YAML to JSON
 
 
 def _parse(body: bytes) -> tuple[Any, list[str]]:

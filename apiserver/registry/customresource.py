@@ -8,8 +8,8 @@ from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column
+from minik8s.apiserver.encoding.numbers import without_whole_floats
 from minik8s.apiserver.registry.strategy import NAME, Strategy
-from minik8s.util.formats import jsonvalue
 from minik8s.util.world import current_world
 
 #: Keeps a deleted CRD until its custom resources are gone.
@@ -36,7 +36,7 @@ class CustomResourceDefinitionStrategy(Strategy):
     columns = (NAME, Column("Created At", _created_cell, "date", description=objectmeta.CREATED_DESCRIPTION))
 
     def default(self, obj: Object) -> None:
-        spec = jsonvalue.without_whole_floats(obj["spec"])
+        spec = without_whole_floats(obj["spec"])
         obj["spec"] = spec
         crd_names = spec.setdefault("names", {})
         if kind := crd_names.get("kind"):

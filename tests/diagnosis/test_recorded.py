@@ -128,7 +128,8 @@ QUOTED = {
     bad_condition_reason: """
         EndpointsNotFound FailedDiscoveryCheck MissingEndpoints ServiceNotFound ServicePortError NotFound
         KindConflict ListKindConflict PluralConflict ShortNamesConflict SingularConflict NotAccepted Violations
-        InvalidAnnotation MissingAnnotation UnapprovedAnnotation SignerValidationFailure MigrationFailed
+        InvalidAnnotation InvalidCABundle
+        MissingAnnotation UnapprovedAnnotation SignerValidationFailure MigrationFailed
         AmbiguousSelector FailedUpdateScale InvalidSelector ScalingDisabled FailedGet{}Metric InvalidMetricSourceType
         ApplyFailed ClusterNotReachable ClusterNotReady ClusterUnjoined ExceededQuota Invalid InvalidCredentials
         NoClusterFit NoClusterReady NoEffect NothingSelected RunsInHub UnknownCluster UnsupportedSelector

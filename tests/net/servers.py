@@ -2,7 +2,7 @@
 
 import asyncio
 from functools import partial
-from unittest.mock import AsyncMock, Mock, patch
+from unittest.mock import Mock
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.handlers.subresources import proxy as pod_proxy
@@ -37,8 +37,7 @@ async def api(stack, handler):
 
 
 async def pod(stack, backend):
-    stack.enter_context(patch.object(pod_proxy, "admit_connection", AsyncMock()))
-    return await api(stack, lambda request: pod_proxy._forward(request, Mock(), Mock(), backend))
+    return await api(stack, lambda request: pod_proxy._forward(request, backend))
 
 
 async def mk8s_proxy(stack, backend):

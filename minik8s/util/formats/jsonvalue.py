@@ -4,17 +4,12 @@ Python takes ``1`` for ``True`` and ``0`` for ``False``, at any depth. In JSON a
 compared by value: ``3.0`` equals ``3``, because Go writes both as ``3``. The order of an object's keys does not count.
 """
 
-import re
 from collections.abc import Hashable, Iterable
 from typing import Any
-
-import orjson
 
 from minik8s.util.preemption import checkpoint
 
 _MAX_INT64 = (1 << 63) - 1
-#: How a number such as ``3.0`` ends inside an encoded object.
-_WHOLE_FLOAT = re.compile(rb"\.0[,\]}]")
 
 
 def equal(a: Any, b: Any) -> bool:
@@ -61,8 +56,3 @@ def with_integers(value: Any) -> Any:
     if isinstance(value, list):
         return [with_integers(item) for item in value]
     return int(value) if type(value) is float and value.is_integer() and abs(value) <= _MAX_INT64 else value
-
-
-def without_whole_floats(obj: dict[str, Any]) -> dict[str, Any]:
-    """Like ``with_integers``, but return the object itself, quickly, if it has no number such as ``3.0``."""
-    return with_integers(obj) if _WHOLE_FLOAT.search(orjson.dumps(obj)) else obj
