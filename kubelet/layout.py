@@ -5,7 +5,6 @@ from pathlib import Path
 from minik8s.apimachinery import v1
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid, restart_count
 from minik8s.kubelet.criapi import Container
-from minik8s.util.host.matching import matching
 
 #: The kubelet's root directory as drivers and agents name it in hostPath volumes, wherever it really is.
 PUBLIC_ROOT = "/var/lib/kubelet"
@@ -80,7 +79,7 @@ class Layout:
             return {}
         meta = pod["metadata"]
         folder = self.pod_logs(meta["namespace"], meta["name"], meta["uid"]) / container
-        return {int(path.stem): path for path in matching(folder, "*.log") if path.stem.isdecimal()}
+        return {int(path.stem): path for path in folder.glob("*.log") if path.stem.isdecimal()}
 
 
 def log_path(container: str, attempt: int) -> str:

@@ -2,9 +2,7 @@
 
 from pathlib import Path
 
-from minik8s.util.host.matching import matching
-
 
 def rotated(log: Path) -> list[Path]:
     """Return a log's rotated files, oldest first. Their names end in the time of rotation."""
-    return sorted(matching(log.parent, f"{log.name}.*"))
+    return sorted(log.parent.glob(f"{log.name}.*"))

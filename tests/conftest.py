@@ -1,6 +1,5 @@
 """What the whole suite shares: its plugins, its environment, and the order and units in which workers take tests."""
 
-import ast
 import fcntl
 import gc
 import heapq
@@ -10,7 +9,6 @@ import tempfile
 from collections import defaultdict
 from collections.abc import Generator
 from pathlib import Path
-from typing import Any
 
 import pytest
 from _pytest import runner
@@ -47,23 +45,6 @@ os.environ["MK8S_DOCTOR_NETWORK"] = "no"
 _INSIDE_THE_GUEST = {REPOSITORY / "tests/behaviour/test_sctp.py", REPOSITORY / "tests/proxy/ipvs/test_proxier.py"}
 #: A run whose tests take more seconds than this in total ends with a list of its slowest files.
 _SUMMARY_THRESHOLD = 120
-
-
-def _parse_without_gc(*arguments: Any, parse: Any = ast.parse, **keywords: Any) -> Any:
-    """``ast.parse`` without the collector: CPython before 3.11.8 fails when a finalizer parses meanwhile (gh-106905).
-
-    pytest parses what it imports, and the traceback that a finalizer prints is parsed, too.
-    """
-    enabled = gc.isenabled()
-    gc.disable()
-    try:
-        return parse(*arguments, **keywords)
-    finally:
-        if enabled:
-            gc.enable()
-
-
-ast.parse = _parse_without_gc
 
 
 def pytest_configure(config: pytest.Config) -> None:

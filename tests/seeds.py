@@ -2,7 +2,7 @@
 
 import os
 
-import hypothesis  # here, else its plugin imports it in the summary, where CPython 3.11 trips (gh-106905)
+import hypothesis
 import pytest
 from hypothesis.internal.conjecture import providers
 

@@ -42,9 +42,7 @@ def run(command: list[str], cwd: Path, **variables: str) -> str:
 
 
 def lowest() -> list[str]:
-    """Every dependency at the least version that we claim to run on; on a Python for which those have no binaries, as they come."""
-    if sys.version_info >= (3, 12):
-        return []
+    """Every dependency at the least version that we claim to run on."""
     project = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["project"]
     return [requirement.partition(",")[0].replace(">=", "==") for requirement in project["dependencies"]]
 

@@ -166,7 +166,7 @@ async def _listen(
             if not isinstance(error, OSError):  # which is the local client's
                 lost.set()
         except asyncio.CancelledError:
-            pass  # the command is ending, and Python 3.11 would print a traceback for each open connection
+            pass  # the command is ending
         finally:
             writer.close()
 

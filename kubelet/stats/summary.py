@@ -10,7 +10,6 @@ from minik8s.kubelet.container.labels import container_name
 from minik8s.kubelet.criapi import ContainerStats, ContainerStatus
 from minik8s.kubelet.stats.sample import Sample
 from minik8s.kubelet.thresholds import Observations
-from minik8s.util.host.matching import matching
 
 
 class Running(NamedTuple):
@@ -132,7 +131,7 @@ def _time(nanoseconds: int) -> str:
 
 def log_bytes(log: Path) -> int:
     """Return the total size of a log file and its rotated files."""
-    return sum(_size(path) for path in (log, *matching(log.parent, f"{log.name}.*")))
+    return sum(_size(path) for path in (log, *log.parent.glob(f"{log.name}.*")))
 
 
 def _size(path: Path) -> int:

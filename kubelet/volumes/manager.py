@@ -49,7 +49,6 @@ from minik8s.kubelet.volumes.tokens import TokenManager
 from minik8s.kubelet.volumes.volumestate import MountedVolume, held_by_sandbox
 from minik8s.kubelet.volumes.volumeusage import volumes_in_use
 from minik8s.util.errors import error_text
-from minik8s.util.host.matching import matching
 from minik8s.util.linux import sharedmemory
 
 if TYPE_CHECKING:
@@ -447,7 +446,7 @@ class VolumeManager:
         path = self._layout.volumes(uid)
         if path.exists():
             for plugin in _PAYLOAD_PLUGINS.values():
-                for volume in matching(self._layout.volume(uid, plugin, ""), "*"):
+                for volume in self._layout.volume(uid, plugin, "").glob("*"):
                     sharedmemory.remove(volume)
             await mounting.remove_tree(path)
 

@@ -6,7 +6,7 @@ These are pure functions on plain dicts, shared by the API server, the controlle
 import time
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 from minik8s.apimachinery import v1
 from minik8s.util.world import current_world
@@ -16,12 +16,7 @@ Object = dict[str, Any]
 #: For a parameter that is only read. It also accepts the TypedDicts of :mod:`.v1`.
 ReadOnlyObject = Mapping[str, Any]
 #: An object of the kind that a generic class or function is given, as in ``Informer[v1.Pod]``. By default, Object.
-if TYPE_CHECKING:
-    import typing_extensions  # typing has defaults from Python 3.13
-
-    ObjectT = typing_extensions.TypeVar("ObjectT", bound=ReadOnlyObject, default=Object)
-else:
-    ObjectT = TypeVar("ObjectT")
+ObjectT = TypeVar("ObjectT", bound=ReadOnlyObject, default=Object)
 
 ObjectMeta = v1.ObjectMeta
 OwnerReference = v1.OwnerReference

@@ -4,7 +4,6 @@ import hashlib
 import importlib
 import io
 import queue
-import sys
 import tarfile
 import threading
 import zlib
@@ -164,16 +163,10 @@ def _import_zlib() -> Any:
 
 
 def _import_zstd() -> Any:
-    if sys.version_info >= (3, 14):
-        name = "compression.zstd"
-        remedy = "use a Python that was built with libzstd"
-    else:
-        name = "backports.zstd"
-        remedy = f"run {sys.executable} -m pip install backports.zstd"
     try:
-        return importlib.import_module(name)
+        return importlib.import_module("compression.zstd")
     except ImportError as error:
-        raise ValueError(f"it is compressed with zstd, and {name} cannot be imported ({error}): {remedy}") from None
+        raise ValueError(f"it is compressed with zstd, and this Python was built without libzstd ({error})") from None
 
 
 def open_stream(path: str) -> IO[bytes]:

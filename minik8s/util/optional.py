@@ -36,7 +36,7 @@ PACKAGES = {
     "cel_expr_python": Package(
         "cel-expr-python",
         "CEL (validation rules, admission policies, match conditions, device selectors)",
-        "it has wheels only for Python 3.11 to 3.14 with glibc 2.27 or newer, on x86_64 and aarch64",
+        "it has wheels only for Python 3.14 with glibc 2.27 or newer, on x86_64 and aarch64",
         python=(3, 14),
         glibc=(2, 27),
     ),

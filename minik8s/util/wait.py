@@ -99,7 +99,7 @@ async def until_async(
 async def within(work: Awaitable[_T], timeout: float | None) -> _T:
     """Return the result of ``work``, or cancel it and raise TimeoutError.
 
-    Unlike Python 3.11's ``asyncio.wait_for``, this never loses a cancellation that arrives together with the result.
+    Unlike ``asyncio.wait_for``, this starts the work also if no time is left, and so returns a result that is ready.
     """
     import asyncio  # noqa: PLC0415
 

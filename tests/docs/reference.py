@@ -29,12 +29,11 @@ GLOBAL_FLAGS = (
 
 
 def printed(function, *arguments):
-    """Return what a help function prints, in a form that does not depend on the terminal or on Python's version."""
+    """Return what a help function prints, in a form that does not depend on the terminal."""
     plain = mock.patch.dict(os.environ, COLUMNS="10000", NO_COLOR="1")
     with plain, contextlib.redirect_stdout(io.StringIO()) as out, contextlib.suppress(SystemExit):
         function(*arguments)
-    text = re.sub(r"(?m)^  (-[\w-]+) (\S+), (--[\w-]+) \2", r"  \1, \3 \2", out.getvalue())  # as argparse since 3.13
-    text = re.sub(r"(?m)^usage: (.*?) \[-h\].*", r"usage: \1 [flags]", text)
+    text = re.sub(r"(?m)^usage: (.*?) \[-h\].*", r"usage: \1 [flags]", out.getvalue())
     text = re.sub(r"(?m)^(  -\S.*?)(?:\n {6,}|  +)(\S.*)", r"\1: \2", text)
     text = re.sub(r"(?m)^    (-\S.*:)\n\t(.*)\n(\n(?=    -))?", r"  \1 \2\n", text)
     return re.sub(r'(?m)^Use "mk8s .*\n', "", text).strip()

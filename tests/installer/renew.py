@@ -37,7 +37,7 @@ class _Resolver:
         self._command = [
             environment.find_uv(ROOT, venv, Index(venv)), "pip", "compile", "-", "--quiet", "--no-config",
             "--no-header", "--no-annotate", "--universal", "--no-python-downloads", f"--python={sys.executable}",
-            "--python-version=3.11",
+            "--python-version=3.14",
         ]  # fmt: skip
 
     def resolve(self, requirements: list[str], preferred: list[str]) -> dict[str, list[str]]:

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-#: Plugins of this project's environment that others do not have: the second cannot be imported late on CPython 3.11 (gh-106905).
+#: Plugins of this project's environment that others do not have.
 PYTEST = [
     sys.executable,
     "-m",

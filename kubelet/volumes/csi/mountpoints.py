@@ -17,7 +17,6 @@ from minik8s.apimachinery import names
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import mounting
 from minik8s.kubelet.volumes.payload import VolumeError
-from minik8s.util.host.matching import matching
 
 log = logging.getLogger(__name__)
 
@@ -96,13 +95,13 @@ class MountPoints:
         return MountPoint(self._layout.volumes(uid) / _PLUGIN / _component(name), "mount")
 
     def all_staged(self) -> Iterator[tuple[MountPoint, VolumeData]]:
-        yield from _recorded(matching(self._layout.csi, f"*/*/{_RECORD}"), "globalmount")
+        yield from _recorded(self._layout.csi.glob(f"*/*/{_RECORD}"), "globalmount")
 
     def all_of_pod(self, uid: str) -> Iterator[tuple[MountPoint, VolumeData]]:
-        yield from _recorded(matching(self._layout.volumes(uid) / _PLUGIN, f"*/{_RECORD}"), "mount")
+        yield from _recorded((self._layout.volumes(uid) / _PLUGIN).glob(f"*/{_RECORD}"), "mount")
 
     def all_of_pods(self) -> Iterator[tuple[MountPoint, VolumeData]]:
-        yield from _recorded(matching(self._layout.pods, f"*/volumes/{_PLUGIN}/*/{_RECORD}"), "mount")
+        yield from _recorded(self._layout.pods.glob(f"*/volumes/{_PLUGIN}/*/{_RECORD}"), "mount")
 
     def used(self) -> set[VolumeData]:
         """Return the volumes that are mounted, or being mounted, for pods on this node."""

@@ -54,7 +54,7 @@ _KINDS = {
     "upgrade": Kind.UPGRADE,
     "expect": Kind.EXPECT,
 }
-#: The kinds in nearly every message. Python 3.11 is slow to look up a member of an enum.
+#: The kinds in nearly every message. A global is quicker to look up than a member of an enum.
 _PASS_KIND = Kind.PASS
 _HOST_KIND = Kind.HOST
 _LENGTH_KIND = Kind.LENGTH

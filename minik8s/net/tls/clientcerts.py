@@ -135,7 +135,7 @@ def verified(connection: ssl.SSLObject | None, ca_file: str | None = None) -> Ch
         return None
     server = judge_of(connection)
     if server is None:
-        raise CertificateError("this Python's ssl did not report the handshake's messages; use CPython 3.11 to 3.15")
+        raise CertificateError("this Python's ssl did not report the handshake's messages; use CPython 3.14 or 3.15")
     authorities = server._authorities  # noqa: SLF001
     roots = next(iter(authorities.values())) if ca_file is None else authorities[ca_file]
     return verify_client(connection.presented, roots, [*connection.openssl_path], peercerts.now())

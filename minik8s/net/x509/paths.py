@@ -8,33 +8,21 @@ import _ssl
 import datetime
 import functools
 import ssl
-import sys
 from collections.abc import Sequence
 from typing import Any
 
 from minik8s.net.x509.certificate import Certificate
 
-#: ``_ssl.ENCODING_DER``
-_DER = 2
 #: cryptography's limit on the intermediates of a path, and Go's on the signatures that are checked in search of one.
 _MAX_INTERMEDIATES = 8
 _MAX_SIGNATURE_CHECKS = 100
-#: The private attributes of classes in ``_ssl`` that ``tls.clientcerts`` and :func:`chain_of` use.
-_SSL_HOOKS = [("_SSLContext", "_msg_callback")]
-if sys.version_info < (3, 13):
-    _SSL_HOOKS += [
-        ("_SSLSocket", "get_verified_chain"),
-        ("_SSLSocket", "get_unverified_chain"),
-        ("Certificate", "public_bytes"),
-    ]
 
 
 def check_ssl_hooks() -> None:
-    """Raise OSError if this Python's ``ssl`` does not show a peer's certificates as CPython 3.11 to 3.15 does."""
-    for owner, name in _SSL_HOOKS:
-        if not hasattr(getattr(_ssl, owner, None), name):
-            cause = f"this Python lacks _ssl.{owner}.{name}"
-            raise OSError(f"cannot verify certificates: {cause}; use CPython 3.11 to 3.15")
+    """Raise OSError if this Python's ``ssl`` lacks the private attribute that ``tls.clientcerts`` uses."""
+    if not hasattr(_ssl._SSLContext, "_msg_callback"):  # noqa: SLF001
+        cause = "this Python lacks _ssl._SSLContext._msg_callback"
+        raise OSError(f"cannot verify certificates: {cause}; use CPython 3.14 or 3.15")
 
 
 def openssl_context(side: ssl._SSLMethod, anchors: Sequence[bytes]) -> ssl.SSLContext:
@@ -53,11 +41,7 @@ def openssl_context(side: ssl._SSLMethod, anchors: Sequence[bytes]) -> ssl.SSLCo
 
 def chain_of(connection: Any, *, verified: bool) -> list[bytes]:
     """Return the DER of the path that OpenSSL built on an ``SSLObject``, or else of what the peer sent."""
-    if sys.version_info >= (3, 13):
-        return connection.get_verified_chain() if verified else connection.get_unverified_chain()
-    inner = connection._sslobj  # noqa: SLF001
-    chain = inner.get_verified_chain() if verified else inner.get_unverified_chain()
-    return [entry.public_bytes(_DER) for entry in chain or ()]
+    return connection.get_verified_chain() if verified else connection.get_unverified_chain()
 
 
 def by_openssl(presented: Sequence[Certificate], anchors: Sequence[Certificate], now: float) -> list[bytes]:

@@ -23,7 +23,7 @@ _machine: "Executor | None" = None
 
 
 def enter(path: str) -> None:
-    """Move this thread into the network namespace at ``path`` (``os.setns`` comes with Python 3.12)."""
+    """Move this thread into the network namespace at ``path``."""
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         enter_open(descriptor)

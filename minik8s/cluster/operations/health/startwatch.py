@@ -38,9 +38,8 @@ async def race(*work: Coroutine[Any, Any, None]) -> None:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         next(task for task in tasks if task in done).result()
     finally:
-        # Python 3.11 can lose a cancellation that arrives together with a result (gh-86296).
-        while running := [task for task in tasks if task.cancel()]:
-            await asyncio.wait(running, timeout=INTERVAL)
+        for task in tasks:
+            task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
 

@@ -2,16 +2,11 @@
 
 import gzip
 import io
-import sys
 import tarfile
+from compression import zstd
 
 from tests.kubelet.images.registry_server import tar_of
 from tests.kubelet.images.samples import EMPTY, NET_BIND_SERVICE, directory, entry, symlink
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 FILE = tar_of(("file", b"content" * 200))
 BASE = tar_of(
