@@ -121,7 +121,7 @@ def _front_proxy(options: Options) -> FrontProxy | None:
     return FrontProxy(options)
 
 
-def _authorization_webhook(options: Options) -> "AuthorizationWebhook | None":
+def _authorization_webhook(options: Options) -> AuthorizationWebhook | None:
     if "Webhook" not in options.authorization_modes:
         return None
     return AuthorizationWebhook(options)

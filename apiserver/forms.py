@@ -66,7 +66,7 @@ class PlainForm:
         }
 
     @property
-    def following(self) -> "PlainForm":
+    def following(self) -> PlainForm:
         """The serializer for a watch's events after the first."""
         return self
 
@@ -106,7 +106,7 @@ class _DecodedForm:
         self.converter = converter
 
     @property
-    def following(self) -> "_DecodedForm":
+    def following(self) -> _DecodedForm:
         return self
 
     def decoded(self, body: bytes) -> Object:
@@ -184,7 +184,7 @@ class TableForm(_DecodedForm):
         self.key = ("table", version, include, with_columns, strategy.resource)
 
     @property
-    def following(self) -> "TableForm":
+    def following(self) -> TableForm:
         """Return the serializer for a watch's events after the first, which omits the Table's column definitions."""
         if not self._with_columns:
             return self

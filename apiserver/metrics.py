@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from types import SimpleNamespace
-from typing import Any, Protocol, TypeAlias, cast
+from typing import Any, Protocol, cast
 
 from prometheus_client import Metric, generate_latest
 from prometheus_client.utils import floatToGoString
@@ -29,7 +29,7 @@ _REQUEST_LABELS = ("code", *_DURATION_LABELS)
 _LABEL_ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 
 Labels = tuple[str, ...]
-Family: TypeAlias = "Metric"
+type Family = Metric
 
 
 class Collector(Protocol):

@@ -15,16 +15,13 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from time import monotonic
-from typing import Any, ParamSpec, Protocol, TypeVar
+from typing import Any, Protocol
 from weakref import WeakKeyDictionary
 
 from greenlet import getcurrent, greenlet  # type: ignore[import-untyped]
 
 from minik8s.util.preemption import preempt_at
 from minik8s.util.world import MACHINE, current_world
-
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
 
 #: A small request needs about ten iterations of the event loop, and every second one may run a slice.
 SLICE_SECONDS = 0.002
@@ -97,7 +94,7 @@ def run_to_completion() -> None:
     _account.get().is_finishing = True
 
 
-async def interruptible(handler: Callable[[Any], Awaitable[_T]], request: _Request) -> _T:
+async def interruptible[T](handler: Callable[[Any], Awaitable[T]], request: _Request) -> T:
     """Call a handler, and cancel it if the client goes, whatever it waits for. Raises ``ClientGone`` then."""
     account = _account.get()
     if account.is_abandoned():
@@ -130,7 +127,7 @@ def as_server_work() -> Iterator[None]:
         _account.reset(token)
 
 
-async def sliced(function: Callable[_P, _T], /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
+async def sliced[**P, T](function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Call a function and return its result, letting other tasks run at its checkpoints if it takes long.
 
     Raises ``ClientGone`` if the client disconnects meanwhile. That, like a cancellation, unwinds the function.
@@ -138,7 +135,7 @@ async def sliced(function: Callable[_P, _T], /, *args: _P.args, **kwargs: _P.kwa
     account = _account.get()
     if account.is_direct and account.task is asyncio.current_task():
         deadline = monotonic() + SLICE_SECONDS
-        result: _T = function(*args, **kwargs)
+        result: T = function(*args, **kwargs)
         account.is_direct = monotonic() < deadline
         return result
     if current_world() is not MACHINE:  # work takes no simulated time, and a run must not depend on the real clock

@@ -113,7 +113,7 @@ class Bench:
         self._client = client
         self.client_environment = dict(os.environ)
 
-    def over_http1(self) -> "Bench":
+    def over_http1(self) -> Bench:
         """Return a bench of the same server whose client-go does not offer HTTP/2."""
         other = copy.copy(self)
         other.client_environment = {**os.environ, "DISABLE_HTTP2": "1"}

@@ -175,5 +175,5 @@ def main() -> None:
 if __name__ == "__main__":
     try:
         main()
-    except (KeyboardInterrupt, subprocess.CalledProcessError):  # the process inside has given the reason
+    except KeyboardInterrupt, subprocess.CalledProcessError:  # the process inside has given the reason
         sys.exit(1)

@@ -38,7 +38,7 @@ IDLE_SECONDS = 20
 STAGES = ("API ready", "node Ready", "first pod Running", "first answer through the Service", "command returned")
 
 
-async def watch_stages(home: Home, began: float, up: "subprocess.Popen[str]") -> dict[str, float]:
+async def watch_stages(home: Home, began: float, up: subprocess.Popen[str]) -> dict[str, float]:
     """Return the time at which each start-up stage was first seen. Returns early if ``up`` fails."""
 
     seen: dict[str, float] = {}
@@ -49,7 +49,7 @@ async def watch_stages(home: Home, began: float, up: "subprocess.Popen[str]") ->
                 if await condition():
                     seen[stage] = time.monotonic() - began
                     return
-            except (ApiError, TransportError, OSError, KeyError):
+            except ApiError, TransportError, OSError, KeyError:
                 pass
             await asyncio.sleep(0.01)
 

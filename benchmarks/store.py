@@ -47,7 +47,7 @@ class Cluster:
     binary: str | None
     size: int
     folder: Path
-    processes: list["subprocess.Popen[bytes] | None"] = field(default_factory=list)
+    processes: list[subprocess.Popen[bytes] | None] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         sockets = [socket.socket() for _ in range(2 * self.size)]
@@ -120,7 +120,7 @@ class Loader:
     process: asyncio.subprocess.Process
 
     @classmethod
-    async def start(cls, urls: list[str]) -> "Loader":
+    async def start(cls, urls: list[str]) -> Loader:
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-m", "benchmarks.store", "--load", ",".join(urls),
             cwd=REPOSITORY, stdin=subprocess.PIPE, stdout=subprocess.PIPE, limit=64 << 20,

@@ -6,18 +6,13 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple
 
 from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.flags import Options
 
 if TYPE_CHECKING:
     from minik8s.cli.util.session import Session
-
-_P = ParamSpec("_P")
-_ResultT = TypeVar("_ResultT", bound=Awaitable[int])
-_GlobalT = TypeVar("_GlobalT", bound=GlobalOptions)
-_LocalT = TypeVar("_LocalT", bound=Options)
 
 
 class Command(NamedTuple):
@@ -39,10 +34,10 @@ class Command(NamedTuple):
 DECLARED: dict[str, Command] = {}
 
 
-def declare(
-    name: str, options_type: type[_GlobalT], *, usage: str = "", examples: str = "", flag_error_code: int = 1
+def declare[GlobalT: GlobalOptions, ResultT: Awaitable[int], **P](
+    name: str, options_type: type[GlobalT], *, usage: str = "", examples: str = "", flag_error_code: int = 1
 ) -> Callable[
-    [Callable[Concatenate[Session, _GlobalT, _P], _ResultT]], Callable[Concatenate[Session, _GlobalT, _P], _ResultT]
+    [Callable[Concatenate[Session, GlobalT, P], ResultT]], Callable[Concatenate[Session, GlobalT, P], ResultT]
 ]:
     """Declare an ``async (session, options) -> exit code`` as a command with kubectl's global flags and kuberc.
 
@@ -57,16 +52,16 @@ def declare(
     return register
 
 
-def declare_local(
+def declare_local[LocalT: Options](
     name: str,
-    options_type: type[_LocalT],
+    options_type: type[LocalT],
     description: str,
     *,
     usage: str = "",
     flag_error_code: int = 1,
     keeps_unknown_flags: bool = False,
     parses_flags: bool = True,
-) -> Callable[[Callable[[_LocalT], int]], Callable[[_LocalT], int]]:
+) -> Callable[[Callable[[LocalT], int]], Callable[[LocalT], int]]:
     """Declare an ``(options) -> exit code`` as a command without a session, global flags or kuberc.
 
     Its options declare its positional arguments too, and it raises FlagError for flags that do not fit together.
@@ -74,7 +69,7 @@ def declare_local(
     ``options.words``. Without ``parses_flags``, it stands in for another program, and gets only ``options.argv``.
     """
 
-    def register(function: Callable[[_LocalT], int]) -> Callable[[_LocalT], int]:
+    def register(function: Callable[[LocalT], int]) -> Callable[[LocalT], int]:
         DECLARED[name] = Command(
             name,
             function,

@@ -12,12 +12,10 @@ These are not dataclasses, because importing and defining those would slow down 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Self, TypedDict, TypeVar, Unpack
+from typing import Any, Self, TypedDict, Unpack
 
 from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.strconv import parse_bool
-
-_T = TypeVar("_T")
 
 
 class FlagError(Exception):
@@ -213,17 +211,17 @@ def string_slice(help: str, **details: Unpack[Details]) -> list[str]:
     return _typed(Flag(_read_comma_separated, help, [], "[]", repeats=True, **details))
 
 
-def custom(read: Callable[[str], _T], help: str, default: str, **details: Unpack[Details]) -> _T:
+def custom[T](read: Callable[[str], T], help: str, default: str, **details: Unpack[Details]) -> T:
     """Declare a flag with a reader of its own, which also reads the default."""
     return _typed(Flag(read, help, read(default), f"'{default}'", **details))
 
 
-def optional(read: Callable[[str], _T], help: str, **details: Unpack[Details]) -> _T | None:
+def optional[T](read: Callable[[str], T], help: str, **details: Unpack[Details]) -> T | None:
     """Declare a flag that is None unless it is given."""
     return _typed(Flag(read, help, **details))
 
 
-def optional_list(read: Callable[[str], list[_T]], help: str, **details: Unpack[Details]) -> list[_T] | None:
+def optional_list[T](read: Callable[[str], list[T]], help: str, **details: Unpack[Details]) -> list[T] | None:
     """Declare a list that may be repeated, and is None unless it is given."""
     return _typed(Flag(read, help, repeats=True, **details))
 
@@ -305,10 +303,10 @@ def declared_arguments(options_type: type[Options]) -> list[Argument]:
 
 # -- parsing --
 
-_OptionsT = TypeVar("_OptionsT", bound=Options)
 
-
-def parse(options_type: type[_OptionsT], argv: Iterable[str] = (), *, keeps_unknown_flags: bool = False) -> _OptionsT:
+def parse[OptionsT: Options](
+    options_type: type[OptionsT], argv: Iterable[str] = (), *, keeps_unknown_flags: bool = False
+) -> OptionsT:
     """Parse a command's arguments. Flags may appear anywhere before ``--``. Raises FlagError.
 
     With ``keeps_unknown_flags``, those count as words, for a command that passes them on.

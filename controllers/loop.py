@@ -31,7 +31,7 @@ class Context:
     recorders: dict[str, EventRecorder] = field(default_factory=dict)
     _shared: dict[str, Any] = field(default_factory=dict)
 
-    def with_client(self, client: Client) -> "Context":
+    def with_client(self, client: Client) -> Context:
         """Return a copy of the context that writes with another client. Informers keep the manager's identity."""
         return replace(self, client=client)
 

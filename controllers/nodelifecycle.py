@@ -163,7 +163,7 @@ class NodeLifecycleController(BaseController):
         started_at = self._now()
         try:
             listed = await self.leases.resource.list(self.leases.namespace, field_selector=f"metadata.name={name}")
-        except (TransportError, ApiError):  # an API server without its store accepts no renewal either
+        except TransportError, ApiError:  # an API server without its store accepts no renewal either
             self._last_outage = self._now()
             raise
         if self._now() - started_at > _STALLED_SECONDS:

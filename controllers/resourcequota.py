@@ -171,7 +171,7 @@ class ResourceQuotaController(BaseController):
         self._needs_release.discard(key)
         try:
             await self.api.update_status({**quota, "status": new_status})
-        except (ApiError, TransportError):
+        except ApiError, TransportError:
             if self.quotas.get(key) is not None:
                 self._needs_release.add(key)
                 raise

@@ -60,7 +60,7 @@ def main(argv: list[str] | None = None) -> int:
         return 1
 
 
-def _run(config: "ServerConfig") -> int:
+def _run(config: ServerConfig) -> int:
     from minik8s.componentbase import debugging, liveness
     from minik8s.componentbase.logs import log_unless_disconnected
 
@@ -136,7 +136,7 @@ async def serve(config: object) -> int:
     return 0
 
 
-async def _keep_ballast(config: "ServerConfig") -> None:
+async def _keep_ballast(config: ServerConfig) -> None:
     from minik8s.util.host import ballast
 
     async def ensure() -> None:
@@ -146,7 +146,7 @@ async def _keep_ballast(config: "ServerConfig") -> None:
     await retry.forever(ensure, OSError, lambda error: log.warning(message, error), _BALLAST_SECONDS)
 
 
-async def _compact(api: "Api", config: "ServerConfig") -> None:
+async def _compact(api: Api, config: ServerConfig) -> None:
     from minik8s.etcd_raft.server.compactor import CompactionPolicy, Periodic, Revisions, compact_automatically
 
     retention = config.compaction_retention

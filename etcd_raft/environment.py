@@ -20,7 +20,7 @@ class Environment:
     #: Whether LMDB commits and directory changes are synced, and LMDB takes locks. A simulated disk decides for itself
     #: what survives a crash.
     durable = True
-    random: "random.Random" = random.SystemRandom()
+    random: random.Random = random.SystemRandom()
 
     def time(self) -> float:
         """Return the wall-clock time in seconds since the epoch."""

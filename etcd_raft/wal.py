@@ -104,7 +104,7 @@ class WAL:
     @classmethod
     def create(
         cls, folder: Path, metadata: bytes, snapshot: Snapshot | None = None, segment_bytes: int = SEGMENT_BYTES
-    ) -> "WAL":
+    ) -> WAL:
         """Create a new WAL that starts after ``snapshot``, or empty."""
         folder.mkdir(parents=True, exist_ok=True)
         if cls.exists(folder):
@@ -119,7 +119,7 @@ class WAL:
         return wal
 
     @classmethod
-    def open(cls, folder: Path, segment_bytes: int = SEGMENT_BYTES) -> tuple["WAL", Recovered]:
+    def open(cls, folder: Path, segment_bytes: int = SEGMENT_BYTES) -> tuple[WAL, Recovered]:
         """Read an existing WAL and truncate a torn last frame. Return it, ready to append, and the recovered state."""
         paths = sorted(folder.glob("*.wal"))
         if not paths:

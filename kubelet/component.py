@@ -198,7 +198,7 @@ class Kubelet:
             layout, self.references, tokens, claims, allocatable, root=root, new_certificates=self._new_certificates
         )
 
-    def _new_certificates(self) -> "CertificateProjections":
+    def _new_certificates(self) -> CertificateProjections:
         return CertificateProjections(self.client, self.node_state.get_node, self.workers.retry, self.events.event)
 
     def _build_node_reporting(self) -> None:

@@ -145,7 +145,7 @@ class LinuxResources:
     cpuset_cpus: str = ""  # 0-3,7
     hugepage_limits: dict[str, int] = field(default_factory=dict)  # size of pages (2MB) -> bytes
 
-    def updated(self, by: "LinuxResources") -> "LinuxResources":
+    def updated(self, by: LinuxResources) -> LinuxResources:
         """Return a copy with the non-zero fields of ``by`` applied."""
         return replace(self, **{name: value for name in self.__slots__ if (value := getattr(by, name))})
 
@@ -373,7 +373,7 @@ class RuntimeService(Protocol):
 
     async def exec(self, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> ExecSession: ...
     async def attach(self, container_id: str, *, stdin: bool, tty: bool) -> ExecSession: ...
-    async def port_forward(self, pod_sandbox_id: str, port: int) -> "tuple[asyncio.StreamReader, asyncio.StreamWriter]":
+    async def port_forward(self, pod_sandbox_id: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Open a TCP connection to a port in the sandbox's network namespace."""
 
     async def list_container_stats(self) -> list[ContainerStats]: ...

@@ -76,7 +76,7 @@ def eviction_manager(
 
 def shutdown_manager(
     options: Options, cache: PLEG, status_manager: StatusManager, state: NodeState, record_event: RecordNodeEvent
-) -> "ShutdownManager | None":
+) -> ShutdownManager | None:
     grace_periods = options.shutdown_grace_period_by_pod_priority or periods(
         options.shutdown_grace_period, options.shutdown_grace_period_critical_pods
     )

@@ -4,12 +4,10 @@ There they have no hook that acts on tests, and their fixtures fail with :data:`
 """
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import pluggy
 import pytest
-
-_F = TypeVar("_F", bound=Callable[..., object])
 
 
 def _refusal() -> str:
@@ -26,7 +24,7 @@ def _refusal() -> str:
 TOO_OLD = _refusal()
 
 
-def hookimpl(**options: Any) -> Callable[[_F], _F]:
+def hookimpl[F: Callable[..., object]](**options: Any) -> Callable[[F], F]:
     """Like ``pytest.hookimpl``. In an old pytest, the function becomes None, which is no hook."""
     if TOO_OLD:
         drop: Any = lambda _function: None  # noqa: E731

@@ -207,7 +207,7 @@ async def _start_dns(
     services: Informer[v1.Service],
     slices: Informer[v1.EndpointSlice],
     namespaces: Informer[v1.Namespace],
-) -> "DnsServer | None":
+) -> DnsServer | None:
     """Start the node's DNS server, if ``--cluster-dns`` is set."""
     if not options.cluster_dns:
         return None
@@ -284,7 +284,7 @@ def _render_health(healthy: bool) -> tuple[int, str]:
     return 200 if healthy else 503, orjson.dumps({**report, "currentTime": now, "healthy": healthy}).decode()
 
 
-def _health_servers(options: Options, proxiers: list[Proxier], dns: "DnsServer | None") -> list[HealthServer]:
+def _health_servers(options: Options, proxiers: list[Proxier], dns: DnsServer | None) -> list[HealthServer]:
     """Create the health and the metrics server, which have the same checks."""
     healthz = HealthServer(*split_address(options.healthz_bind_address, _HEALTHZ_PORT), metrics=False)
     healthz.render_health = _render_health

@@ -50,7 +50,7 @@ def loopback_proxies(environ: Mapping[str, str]) -> Listeners:
             url = urlsplit(value.strip() if "://" in value else f"http://{value.strip()}")
             host = url.hostname or ""
             port = url.port or _DEFAULT_PORTS[url.scheme]
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             continue  # the image pull that uses it reports the error
         if host == "localhost":
             listeners["127.0.0.1", port] = _LOCALHOST
@@ -110,7 +110,7 @@ class HostLoopback:
     """
 
     def __init__(
-        self, machine: "Executor", environ: Mapping[str, str] = os.environ, path: Path = resolvconf.PATH
+        self, machine: Executor, environ: Mapping[str, str] = os.environ, path: Path = resolvconf.PATH
     ) -> None:
         self._machine = Network(machine)
         self._proxies = loopback_proxies(environ)

@@ -12,7 +12,6 @@ import logging
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from typing import Generic, TypeVar
 
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.proxy import metrics
@@ -32,10 +31,9 @@ FULL_SYNC_PERIOD = 3600.0
 _CANARY_PERIOD = 30.0
 #: Seconds between full syncs while a Service is held back.
 _HELD_BACK_PERIOD = 300.0
-Rules = TypeVar("Rules")  # what one Service port adds to the tables
 
 
-class BaseProxier(ABC, Generic[Rules]):
+class BaseProxier[Rules](ABC):
     """The sync loop shared by the kernel's modes, for the IP family of ``settings`` and ``tracker``.
 
     Pass ``open_conntrack`` to manage another network namespace.

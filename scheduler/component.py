@@ -102,7 +102,7 @@ async def _get_with_retry(client: Client, path: str) -> Object:
 
 
 def _setup(
-    configuration: "Configuration | None",
+    configuration: Configuration | None,
     client: Client,
     selectors: WorkloadSelectors,
     storage: Storage,
@@ -125,7 +125,7 @@ class _Parts:
         client: Client,
         factory: InformerFactory,
         served: set[tuple[str, str]],
-        configuration: "Configuration | None",
+        configuration: Configuration | None,
     ) -> None:
         def informer(kind: tuple[str, str]) -> Informer[Any] | None:
             return factory.informer(*kind) if kind in served else None

@@ -16,7 +16,7 @@ class Options(Connecting, LeaderElection, SecureServing, Logging):
     leader_elect_resource_name: str = flag("kube-scheduler", "name of the Lease")
     secure_port: int = flag(10259, SECURE_PORT)
     #: Profiles, extenders and back-offs, where ``--config`` names a KubeSchedulerConfiguration.
-    configuration: "Configuration | None" = field(default=None)
+    configuration: Configuration | None = field(default=None)
 
 
 def read(argv: Sequence[str] | None = None) -> Options:

@@ -1,13 +1,12 @@
 """Indexes of the pods that are on nodes, so that placing one pod does not visit all the others."""
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from minik8s.apimachinery.selectors import EQUALS, IN, Selector
 from minik8s.scheduler.affinity import PodAffinityTerm
 from minik8s.scheduler.framework.pod import PodInfo
 
-_K = TypeVar("_K")
 #: Pods by the name of their node.
 ByNode = Mapping[str, Sequence[PodInfo]]
 
@@ -71,11 +70,11 @@ class PlacedPods:
                 apply(self.attracting, attraction, pod)
 
 
-def _insert(index: dict[_K, dict[str, list[PodInfo]]], key: _K, pod: PodInfo) -> None:
+def _insert[K](index: dict[K, dict[str, list[PodInfo]]], key: K, pod: PodInfo) -> None:
     index.setdefault(key, {}).setdefault(pod.node_name, []).append(pod)
 
 
-def _delete(index: dict[_K, dict[str, list[PodInfo]]], key: _K, pod: PodInfo) -> None:
+def _delete[K](index: dict[K, dict[str, list[PodInfo]]], key: K, pod: PodInfo) -> None:
     by_node = index[key]
     by_node[pod.node_name].remove(pod)
     if not by_node[pod.node_name]:

@@ -26,7 +26,7 @@ class _Scores(Protocol):
 
 
 def describe_filtering(
-    span: "OpenSpan", plugins: Sequence[Plugin], feasible: Sequence[NodeInfo], rejections: Mapping[str, Rejection]
+    span: OpenSpan, plugins: Sequence[Plugin], feasible: Sequence[NodeInfo], rejections: Mapping[str, Rejection]
 ) -> None:
     """End a Filter span, with the nodes that fit and the plugin and reasons that rejected each of the others."""
     end = now_micros()
@@ -41,7 +41,7 @@ def describe_filtering(
     span.end(end)
 
 
-def describe_scores(span: "OpenSpan", feasible: Sequence[NodeInfo], scores: _Scores | None, chosen: NodeInfo) -> None:
+def describe_scores(span: OpenSpan, feasible: Sequence[NodeInfo], scores: _Scores | None, chosen: NodeInfo) -> None:
     """End a Score span, with the weighted score that each plugin gave to the best nodes. One node is not scored."""
     end = now_micros()
     span.summary = f"skipped, only {chosen.name} fits"

@@ -141,7 +141,7 @@ class Graph:
         source = self._sources[path]
         try:
             nodes = list(ast.walk(ast.parse(source)))
-        except (SyntaxError, ValueError):
+        except SyntaxError, ValueError:
             return  # it has changed, so its dependents run and fail
         package = _module(f"{PurePosixPath(path).parent}/__init__.py")
         in_tests = path.startswith("tests/")

@@ -19,7 +19,7 @@ def _default_version() -> str:
     done = subprocess.run(["kubectl", *KUBECTL_VERSION], capture_output=True, text=True, check=False)
     try:
         return json.loads(done.stdout)["clientVersion"]["gitVersion"]
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         return ""
 
 

@@ -17,7 +17,7 @@ import pytest
 from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES
 from minik8s.util.host import roots
 
-_server: "pytest.StashKey[RecordingServer]" = pytest.StashKey()
+_server: pytest.StashKey[RecordingServer] = pytest.StashKey()
 
 
 class RecordingServer(ThreadingHTTPServer):

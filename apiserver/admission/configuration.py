@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import orjson
 
@@ -11,20 +11,17 @@ from minik8s.apiserver.cacher import ResourceCache
 from minik8s.apiserver.timeslice import as_server_work, sliced
 from minik8s.util.preemption import checkpoint, checkpointed
 
-_T = TypeVar("_T")
-_C = TypeVar("_C")
 
-
-class Configuration(Generic[_T]):
+class Configuration[T]:
     """The result of ``build``, which is called again on the first use after an object in the caches has changed.
 
     ``build`` gets a list of objects for each cache, and should pass them through ``compiled``.
     """
 
-    def __init__(self, build: Callable[..., _T | None], *caches: ResourceCache) -> None:
+    def __init__(self, build: Callable[..., T | None], *caches: ResourceCache) -> None:
         self._build = build
         self._caches = caches
-        self._built: _T | None = None
+        self._built: T | None = None
         self._version = 1
         self._built_version = 0
         self._building = asyncio.Lock()
@@ -36,7 +33,7 @@ class Configuration(Generic[_T]):
     def _changed(self, change: object) -> None:
         self._version += 1
 
-    async def current(self) -> _T | None:
+    async def current(self) -> T | None:
         """Return a result that includes every change that the caches had seen before this call."""
         needed = self._version
         if self._built_version < needed:
@@ -46,14 +43,14 @@ class Configuration(Generic[_T]):
                         await sliced(self._rebuild)
         return self._built
 
-    def compiled(self, compile: Callable[[Object], _C], obj: Object) -> _C:
+    def compiled[C](self, compile: Callable[[Object], C], obj: Object) -> C:
         """Return ``compile(obj)``, or its earlier result if only the object's metadata or status has changed."""
         checkpoint()
         key = orjson.dumps({**obj, "metadata": obj["metadata"]["name"], "status": None}, option=orjson.OPT_SORT_KEYS)
         if key not in self._compiled:
             self._compiled[key] = compile(obj)
         self._in_use.add(key)
-        result: _C = self._compiled[key]
+        result: C = self._compiled[key]
         return result
 
     def _rebuild(self) -> None:

@@ -82,7 +82,7 @@ class Scope:
             self._declarations["params"] = params
         self._variables: dict[str, CelType] = {}
 
-    def add_variable(self, variable: Object) -> "Expression":
+    def add_variable(self, variable: Object) -> Expression:
         """Compile one of a policy's ``variables``, and declare it for the expressions that are compiled after it."""
         self._declarations["variables"] = object_type("kubernetes.variables", self._variables)
         expression = Expression(variable["expression"], self)

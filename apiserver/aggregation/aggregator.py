@@ -72,10 +72,10 @@ class Aggregator:
                 fallback = self._built_in.get(name)
                 self._replace(name, fallback(self._context) if fallback else None)
 
-    def _new_provider(self, apiservice: Object) -> "Provider":
+    def _new_provider(self, apiservice: Object) -> Provider:
         return Provider(self._context, apiservice)
 
-    def _replace(self, name: str, provider: "Provider | ResourceMetricsApi | None") -> None:
+    def _replace(self, name: str, provider: Provider | ResourceMetricsApi | None) -> None:
         previous = self._providers.pop(name, None)
         if previous is not None:
             previous.close()
@@ -94,7 +94,7 @@ class Aggregator:
 
     # --- requests
 
-    def _provider(self, path: str) -> "Provider | ResourceMetricsApi | None":
+    def _provider(self, path: str) -> Provider | ResourceMetricsApi | None:
         match path.removeprefix("/openapi/v3").split("/", 4):
             case ["", "apis", group, version, *_] if group:
                 return self._providers.get(f"{version}.{group}")

@@ -19,7 +19,7 @@ def canonical(address: str) -> str:
     return str(ipaddress.ip_address(address))
 
 
-def ranges(cidrs: str) -> "dict[str, AddressRange]":
+def ranges(cidrs: str) -> dict[str, AddressRange]:
     """Parse ``--service-cluster-ip-range`` into one range per IP family, the primary first. Raise ValueError."""
     parsed = [AddressRange(cidr.strip()) for cidr in cidrs.split(",")]
     if len(parsed) > 2:

@@ -107,7 +107,7 @@ def _issuer_of(token: str) -> str:
         return ""
     try:
         claims = orjson.loads(base64.urlsafe_b64decode(parts[1] + "=" * (-len(parts[1]) % 4)))
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return ""
     issuer = str(claims.get("iss", "")) if isinstance(claims, dict) else ""
     return f"https://{issuer}" if issuer == "accounts.google.com" else issuer  # Google may leave out the scheme

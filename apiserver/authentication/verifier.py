@@ -69,7 +69,7 @@ class Verifier:
                 return jwt.decode(
                     token, key.key, self._algorithms, _CHECKS, audience=audiences, leeway=_CLOCK_SKEW_SECONDS
                 )
-            except (jwt.InvalidSignatureError, jwt.InvalidKeyError):
+            except jwt.InvalidSignatureError, jwt.InvalidKeyError:
                 continue
         return None
 
@@ -94,7 +94,7 @@ class Verifier:
             for key in keys if isinstance(keys, list) else ():
                 try:
                     self._keys.append(jwt.PyJWK(key))
-                except (jwt.PyJWTError, AttributeError, TypeError, ValueError):
+                except jwt.PyJWTError, AttributeError, TypeError, ValueError:
                     continue  # an unsupported or malformed key
 
 

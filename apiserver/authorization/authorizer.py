@@ -8,7 +8,7 @@ An ``Action`` is a verb on a resource or on a path. A ``Decision`` is the pair `
 
 from collections.abc import Callable, Hashable, Iterator
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery import errors, v1
 from minik8s.apimachinery.resources import lookup
@@ -27,7 +27,6 @@ from minik8s.apiserver.timeslice import set_direct, sliced
 if TYPE_CHECKING:
     from minik8s.apiserver.authorization.webhook import AuthorizationWebhook
 
-T = TypeVar("T")
 #: Paths that anyone may read, as in upstream's ``system:public-info-viewer``.
 _PUBLIC_PATHS = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version/"))
 MODES = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
@@ -44,7 +43,7 @@ def is_public(request: Request) -> bool:
 
 
 #: The resolution that the current task is in. Several may be suspended between time slices.
-_resolving: ContextVar["_Resolution | None"] = ContextVar("authorization resolution", default=None)
+_resolving: ContextVar[_Resolution | None] = ContextVar("authorization resolution", default=None)
 
 
 class Authorizer:
@@ -55,7 +54,7 @@ class Authorizer:
     last.
     """
 
-    def __init__(self, modes: tuple[str, ...], cacher: Cacher, webhook: "AuthorizationWebhook | None" = None) -> None:
+    def __init__(self, modes: tuple[str, ...], cacher: Cacher, webhook: AuthorizationWebhook | None = None) -> None:
         unknown = [mode for mode in modes if mode not in MODES]
         if unknown:
             raise ValueError(
@@ -113,7 +112,7 @@ class Authorizer:
         if not await self.permits(user, action):
             raise forbidden(user, action, self.decide(user, action)[1])
 
-    async def resolve(self, function: Callable[[], T]) -> T:
+    async def resolve[T](self, function: Callable[[], T]) -> T:
         """Run code that calls ``allows`` or ``decide``, such as CEL, in time slices and with the webhook's decisions.
 
         If the code needs a decision that is not cached, its outcome is discarded and it is run again once the webhook

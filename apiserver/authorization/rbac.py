@@ -72,7 +72,7 @@ class _UserRules:
     """A user's rules in one namespace or cluster-wide, with the cached decisions derived from them."""
 
     rules: tuple[Rule, ...]
-    decisions: dict[tuple[str, str, str, str], "bool | frozenset[str]"] = field(default_factory=dict)
+    decisions: dict[tuple[str, str, str, str], bool | frozenset[str]] = field(default_factory=dict)
 
     def allows(self, action: Action) -> bool:
         """Return whether the rules allow the action. ``decisions`` caches True, False, or the object names that are
@@ -87,7 +87,7 @@ class _UserRules:
             self.decisions[access] = decision
         return decision if isinstance(decision, bool) else action.name in decision
 
-    def _decide(self, access: tuple[str, str, str, str]) -> "bool | frozenset[str]":
+    def _decide(self, access: tuple[str, str, str, str]) -> bool | frozenset[str]:
         names: set[str] = set()
         for rule in self.rules:
             if rule.matches_resource(*access):

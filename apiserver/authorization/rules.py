@@ -23,7 +23,7 @@ class Rule(NamedTuple):
     urls: tuple[str, ...] = ()
 
     @classmethod
-    def from_json(cls, obj: ReadOnlyObject) -> "Rule":
+    def from_json(cls, obj: ReadOnlyObject) -> Rule:
         """Build a rule from its JSON form."""
         fields = ("verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs")
         return cls(*(tuple(obj.get(field) or ()) for field in fields))

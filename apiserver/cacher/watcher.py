@@ -8,7 +8,7 @@ buffer is full, so that it delays nobody else; it then resumes or relists.
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from minik8s.apiserver.cacher.entry import Attributes, Change, Entry
 from minik8s.util.world import current_world
@@ -31,7 +31,6 @@ _BACKLOG_SECONDS = 0.01
 _BEHIND_BACKLOG = 4
 
 Matches = Callable[[Attributes], bool]
-_T = TypeVar("_T")
 
 
 class Representation(Protocol):
@@ -46,7 +45,7 @@ class Representation(Protocol):
     def key(self) -> object: ...
 
     @property
-    def following(self) -> "Representation":
+    def following(self) -> Representation:
         """Return the representation for events after the first, which omits a Table's column definitions."""
         ...
 
@@ -73,7 +72,7 @@ class Outbox:
         self._round_left = 0
         self._gap_until = 0.0
 
-    def add(self, watcher: "Watcher") -> None:
+    def add(self, watcher: Watcher) -> None:
         """Schedule a flush of the watcher."""
         self._dirty.append(watcher)
         if not self._planned:
@@ -118,7 +117,7 @@ class Watcher:
         scope: str,
         matches: Matches | None,
         representation: Representation,
-        closed_by: Callable[["Watcher"], None],
+        closed_by: Callable[[Watcher], None],
         outbox: Outbox,
         since: int = 0,
     ) -> None:
@@ -159,7 +158,7 @@ class Watcher:
 
         self._begin(changes, event)
 
-    def _begin(self, items: list[_T], encode: Callable[[_T, Representation], bytes]) -> None:
+    def _begin[T](self, items: list[T], encode: Callable[[T, Representation], bytes]) -> None:
         def events(representation: Representation) -> Iterator[bytes]:
             for item in items:
                 data = encode(item, representation)

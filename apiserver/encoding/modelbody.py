@@ -1,15 +1,11 @@
 """Decodes the request bodies of the ``/debug`` endpoints, which are pydantic models and not API objects."""
 
-from typing import TypeVar
-
 from pydantic import BaseModel, ValidationError
 
 from minik8s.apimachinery.errors import bad_request
 
-_Model = TypeVar("_Model", bound=BaseModel)
 
-
-def parse(model: type[_Model], body: bytes) -> _Model:
+def parse[Model: BaseModel](model: type[Model], body: bytes) -> Model:
     """Decode a JSON request body. Raises 400 with the first validation error."""
     try:
         return model.model_validate_json(body)

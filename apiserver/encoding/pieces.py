@@ -54,5 +54,5 @@ def batches(parts: Sequence[bytes], size: int) -> Iterator[Sequence[bytes]]:
         first = stop
 
 
-def whole(body: "bytes | Pieces") -> bytes:
+def whole(body: bytes | Pieces) -> bytes:
     return body if isinstance(body, bytes) else bytes(body)

@@ -151,7 +151,7 @@ def _secret(key: Any, lengths: tuple[int, ...], path: str) -> bytes:
         raise ValueError(f"{path}.name: Required value: a name without colons")
     try:
         secret = base64.b64decode(_encoded_secret(key), validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise ValueError(f"{path}.secret: secrets must be base64 encoded") from None
     if len(secret) not in lengths:
         expected = ", ".join(map(str, lengths))

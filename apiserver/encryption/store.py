@@ -6,7 +6,7 @@ import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from minik8s.apimachinery.errors import StatusError, aggregate, internal
 from minik8s.apimachinery.resources import RESOURCES
@@ -18,7 +18,6 @@ from minik8s.etcd_raft.client import EtcdClient, WatchBatch
 log = logging.getLogger(__name__)
 _RELOAD_POLL_SECONDS = 2.0
 _SCAN_PAGE = 500
-_T = TypeVar("_T")
 _ROWS = {row.storage_prefix: row for row in RESOURCES if row.stored}
 
 
@@ -58,7 +57,7 @@ class EncryptedStore(Store):
         self._reload_task: asyncio.Task[None] | None = None
 
     @classmethod
-    def from_file(cls, client: EtcdClient, prefix: str, file: str) -> "EncryptedStore":
+    def from_file(cls, client: EtcdClient, prefix: str, file: str) -> EncryptedStore:
         content = _content(file)
         store = cls(client, prefix, read(file))
         store._file = file
@@ -234,7 +233,7 @@ def _content(file: str) -> bytes:
         return b""
 
 
-async def with_key(transform: Callable[[bytes, bytes], _T], value: bytes, key: bytes) -> _T:
+async def with_key[T](transform: Callable[[bytes, bytes], T], value: bytes, key: bytes) -> T:
     try:
         return transform(value, key)
     except KeyUnavailable as missing:
@@ -261,7 +260,7 @@ async def _health_problems(plugins: Sequence[Any]) -> str | None:
     return aggregate(problems) if problems else None
 
 
-async def _retry_with_keys(call: Callable[[], Awaitable[_T]]) -> _T:
+async def _retry_with_keys[T](call: Callable[[], Awaitable[T]]) -> T:
     """Run ``call``, fetching each KMS key that it lacks and retrying; such a failed attempt has no side effects."""
     while True:
         try:
@@ -277,7 +276,7 @@ class _Watch:
         self._watch = watch
         self._store = store
 
-    async def __aenter__(self) -> "_Watch":
+    async def __aenter__(self) -> _Watch:
         await self._watch.__aenter__()
         return self
 

@@ -47,7 +47,7 @@ def _cell(path: str, kind: str) -> Cell:
     def cell(obj: Object, now: float) -> Any:
         try:
             matches = expression.values(obj, missing_ok=True)
-        except (JSONPathError, ValueError, TypeError):
+        except JSONPathError, ValueError, TypeError:
             return None
         return format_cell(matches[0], now) if matches else None
 

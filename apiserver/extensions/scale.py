@@ -1,6 +1,6 @@
 """The ``/scale`` subresource of a custom kind, using the replica paths in its CRD."""
 
-from typing import Any, TypeVar
+from typing import Any
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import FieldError, StatusError, go_type, invalid_value
@@ -11,7 +11,6 @@ from minik8s.apiserver.registry.scale import Scaling, scale_of
 #: Marks unset replicas while a Scale is being updated.
 _UNSET = -(1 << 31)
 _MAX_REPLICAS = (1 << 31) - 1
-T = TypeVar("T", int, str)
 
 
 class _AccessorError(Exception):
@@ -86,7 +85,7 @@ def _validate_replicas(obj: Object, path: str) -> list[FieldError]:
     return []
 
 
-def _typed_at(obj: Object, path: str, missing: T) -> T:
+def _typed_at[T: (int, str)](obj: Object, path: str, missing: T) -> T:
     """Return the value at a path, or ``missing``. Raise _AccessorError unless it has the type of ``missing``."""
     names = steps(path)
     value: Any = obj

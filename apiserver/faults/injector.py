@@ -105,7 +105,7 @@ class Target(NamedTuple):
     name: str
 
     @classmethod
-    def from_request(cls, request: Request) -> "Target":
+    def from_request(cls, request: Request) -> Target:
         """Describe a request for a served resource."""
         info = request.info
         assert info.resource is not None, "other requests get no faults"

@@ -40,7 +40,7 @@ class Limits:
 
 @dataclass(eq=False, slots=True)
 class Queue:
-    waiting: "deque[Ticket]" = field(default_factory=deque)
+    waiting: deque[Ticket] = field(default_factory=deque)
     served: float = 0.0
     """The queue's virtual time in seat-seconds, by which queues are ordered."""
 

@@ -49,7 +49,7 @@ class Continue(NamedTuple):
         return base64.urlsafe_b64encode(orjson.dumps(token)).rstrip(b"=").decode()
 
     @classmethod
-    def decode(cls, text: str) -> "Continue":
+    def decode(cls, text: str) -> Continue:
         """Parse a client's continue token. Raises upstream's 400 if it is invalid."""
         token = _decode_token(text)
         version = token.get("v", "")
@@ -78,7 +78,7 @@ def _decode_token(text: str) -> dict[str, object]:
         if not text.isascii() or len(text) % 4 == 1:
             raise ValueError
         raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         raise errors.bad_request(
             f"{_INVALID_TOKEN}: illegal base64 data at input byte {_illegal_offset(text)}"
         ) from None

@@ -38,7 +38,7 @@ class ProtobufForm:
         self._encodings = endpoint.cache.encodings[self.key]
 
     @property
-    def following(self) -> "ProtobufForm":
+    def following(self) -> ProtobufForm:
         return self
 
     def object(self, body: bytes) -> bytes:
@@ -62,7 +62,7 @@ class ProtobufForm:
         try:
             item = self._encode(body) if event_type == "DELETED" else self._encodings.get(body, self._encode)
             return encode_event(event_type, self._envelope + item)
-        except (AttributeError, TypeError, ValueError):
+        except AttributeError, TypeError, ValueError:
             # Only a value written directly to the store can have a wrong type. Raising would stop the watch cache.
             log.exception("a stored %s cannot be encoded as protobuf", self._endpoint.resource.kind)
             error = errors.internal("a stored object cannot be encoded as protobuf; see the API server's log")

@@ -91,7 +91,7 @@ async def _await_cache(endpoint: Endpoint, version: int | None) -> bool:
     return not (cacher.is_incomplete or (version is None and endpoint.needs_conversion()))
 
 
-def protobuf_form(endpoint: Endpoint, form: Form) -> "ProtobufForm":
+def protobuf_form(endpoint: Endpoint, form: Form) -> ProtobufForm:
     """Return the serializer for a form that was negotiated as protobuf."""
     return ProtobufForm(endpoint, form)
 

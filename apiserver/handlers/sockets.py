@@ -85,7 +85,7 @@ class _SocketStream(Stream):
             async for chunk in self.chunks:
                 await socket.send(chunk, self._kind)
             await socket.close()
-        except (OSError, HttpError):
+        except OSError, HttpError:
             pass  # no close frame, so that the client sees the truncation
 
 

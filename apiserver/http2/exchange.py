@@ -284,7 +284,7 @@ class Exchange(Stream):
         self.connection.shutdown()
 
     @property
-    def transport(self) -> "Exchange":
+    def transport(self) -> Exchange:
         return self
 
     def is_closing(self) -> bool:

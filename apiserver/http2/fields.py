@@ -70,7 +70,7 @@ class RequestHead:
         try:
             raw_path, query = split_url(target)
             path = raw_path.decode("ascii")
-        except (httptools.HttpParserError, UnicodeDecodeError):
+        except httptools.HttpParserError, UnicodeDecodeError:
             raise BadRequest from None
         scope = common.copy()
         scope["method"] = _COMMON_METHODS.get(self.method) or _rare_method(self.method)
@@ -102,7 +102,7 @@ def _rare_method(method: bytes) -> str:
         raise BadRequest
     try:
         httptools.HttpRequestParser(object()).feed_data(method + b" / HTTP/1.1\r\n\r\n")
-    except (httptools.HttpParserError, httptools.HttpParserUpgrade):
+    except httptools.HttpParserError, httptools.HttpParserUpgrade:
         raise BadRequest from None
     return method.decode()
 

@@ -132,7 +132,7 @@ async def _request_document(child: Process, name: str, definitions: bytes) -> by
     try:
         await child.stdin.drain()
         return await child.stdout.readexactly(int.from_bytes(await child.stdout.readexactly(4)))
-    except (asyncio.IncompleteReadError, ConnectionError):
+    except asyncio.IncompleteReadError, ConnectionError:
         log.error("rendering the OpenAPI document %s failed", name)
         raise RuntimeError(f"cannot render the OpenAPI document {name}") from None
 

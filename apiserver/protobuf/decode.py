@@ -77,7 +77,7 @@ def decode_body(body: bytes) -> Object:
         raise
     except RecursionError:
         raise MalformedBody(f"proto: {TOO_DEEP}") from None
-    except (IndexError, struct.error):
+    except IndexError, struct.error:
         raise MalformedBody("unexpected EOF") from None
     except (OverflowError, ValueError) as error:
         raise MalformedBody(f"proto: {error}") from None

@@ -25,7 +25,7 @@ def router(context: Context) -> APIRouter:
     routes = APIRouter(route_class=FilteredRoute)
 
     @functools.cache
-    def rendered() -> "DocumentCache":
+    def rendered() -> DocumentCache:
         from minik8s.apiserver.openapi.rendered import DocumentCache  # noqa: PLC0415
 
         return DocumentCache(lambda group: b"" if context.custom is None else context.custom.published(group))

@@ -49,7 +49,7 @@ class LazyTracing:
         if change.key.startswith("minik8s-tracing/" if self._api else "minik8s-tracing/on/"):
             self._load().tracer.observe(change)
 
-    def _load(self) -> "TracingApi":
+    def _load(self) -> TracingApi:
         if self._api is None:
             from minik8s.apiserver.tracing.api import TracingApi  # noqa: PLC0415
             from minik8s.apiserver.tracing.tracer import Tracer  # noqa: PLC0415

@@ -49,7 +49,7 @@ class Acceptor:
             while _has_hung_up(client):
                 client.close()
                 client, _ = self._listener.accept()
-        except (BlockingIOError, ConnectionError):
+        except BlockingIOError, ConnectionError:
             return
         except OSError as error:
             log.warning("cannot accept connections for now: %s", error)

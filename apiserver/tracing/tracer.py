@@ -53,7 +53,7 @@ class _Service:
 
     closed = False
 
-    def __init__(self, tracer: "Tracer", name: str) -> None:
+    def __init__(self, tracer: Tracer, name: str) -> None:
         self._tracer = tracer
         self._name = name
 
@@ -156,7 +156,7 @@ class Tracer:
             self._timer = asyncio.get_running_loop().call_later(RETENTION_SECONDS, self._clear_buffer)
             self._start(self._delete_keys())
 
-    def _start(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
+    def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = asyncio.create_task(work, name="tracing")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)

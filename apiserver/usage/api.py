@@ -1,7 +1,7 @@
 """Serves ``/apis/metrics.k8s.io/v1beta1`` like metrics-server: get and list, with selectors and Table output."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 
 GROUP = "metrics.k8s.io"
 VERSION = "v1beta1"
-_T = TypeVar("_T")
 _VERBS = ["get", "list"]
 _RESOURCES = {
     "kind": "APIResourceList",
@@ -101,7 +100,7 @@ class ResourceMetricsApi:
         pairs = await self._collect(await _in_slices(entries, lambda e: _trim_node(self._nodes.decode_entry(e))))
         return await _metrics_objects(pods, pairs, lambda pod: str(pod["spec"]["nodeName"]), metrics.of_pod)
 
-    async def _collect(self, nodes: Iterable[Object]) -> "dict[str, Pair]":
+    async def _collect(self, nodes: Iterable[Object]) -> dict[str, Pair]:
         if self._collector is None:
             self._collector = Collector(self._context.kubelets)
         return await self._collector.collect(nodes)
@@ -112,7 +111,7 @@ def _not_found(kind: str, name: str) -> StatusError:
     return StatusError(404, "NotFound", f"{kind}.{GROUP} {quote(name)} not found", details)
 
 
-async def _in_slices(items: Sequence[_T], convert: Callable[[_T], Object | None]) -> list[Object]:
+async def _in_slices[T](items: Sequence[T], convert: Callable[[T], Object | None]) -> list[Object]:
     """Convert each item and drop the Nones, yielding to other requests between slices."""
     return await sliced(lambda: list(filter(None, map(convert, checkpointed(items)))))
 
@@ -144,7 +143,7 @@ def _identity(obj: Object) -> Object:
 
 async def _metrics_objects(
     objects: list[Object],
-    pairs: "dict[str, Pair]",
+    pairs: dict[str, Pair],
     node_of: Callable[[Object], str],
     build: Callable[..., Object | None],
 ) -> list[Object]:

@@ -84,7 +84,7 @@ class WebhookClient:
             raise CallFailed(f"{post}: {error}") from None
         return _decode(response, body)
 
-    def _server(self, config: Object) -> tuple["_Server", str]:
+    def _server(self, config: Object) -> tuple[_Server, str]:
         """Return the connection pool and the URL path for a ``clientConfig``."""
         service = config.get("service")
         bundle = config.get("caBundle") or ""
@@ -107,7 +107,7 @@ class WebhookClient:
 
     def _cached_server(
         self, key: tuple[object, ...], authority: str, name: str, resolve_address: Callable[[], tuple[str, int]]
-    ) -> "_Server":
+    ) -> _Server:
         server = self._servers.get(key)
         if server is None:
             server = _Server(authority, name, resolve_address, trust(str(key[-1])))

@@ -3,7 +3,6 @@
 import re
 import shlex
 from dataclasses import replace
-from typing import TypeVar
 
 from minik8s.cli.localcluster.lookup import home_of
 from minik8s.cli.util.session import Session
@@ -11,8 +10,6 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
 from minik8s.diagnosis import Diagnosis, Survey
-
-_ResultT = TypeVar("_ResultT", bound=Diagnosis | Survey)
 
 #: The commands of the advice that follow the kubeconfig, and those that act on a cluster of this machine.
 _THROUGH_API = re.compile(
@@ -22,7 +19,7 @@ _LOCAL = re.compile(r"\bmk8s (partition|resume|status)\b(?! --name)")
 _ELSEWHERE = "this cluster is not one of yours on this machine: run mk8s status where it was started"
 
 
-def aimed(result: _ResultT, session: Session) -> _ResultT:
+def aimed[ResultT: Diagnosis | Survey](result: ResultT, session: Session) -> ResultT:
     """Return a result whose commands select its cluster, if they would otherwise act on another."""
     flags = _api_flags(session)
     home = home_of(session.config)

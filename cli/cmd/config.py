@@ -7,7 +7,7 @@ import os
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import wraps
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from minik8s.cli import flags
 from minik8s.cli.command import declare
@@ -22,7 +22,6 @@ from minik8s.util.host import userfile
 from minik8s.util.strconv import parse_bool
 
 Document = dict[str, Any]
-_Options = TypeVar("_Options", bound="GlobalOptions")
 _SECTIONS = kubeconfigfile.SECTIONS
 _BOOLEANS = ("insecure-skip-tls-verify", "disable-compression", "provideClusterInfo")
 #: The fields of each section's entries.
@@ -77,13 +76,13 @@ class Kubeconfig:
         userfile.write(self.path, printing.dump_yaml(document).encode())
 
 
-def editing(
-    command: Callable[[Session, _Options], Awaitable[int]],
-) -> Callable[[Session, _Options], Coroutine[Any, Any, int]]:
+def editing[Options: GlobalOptions](
+    command: Callable[[Session, Options], Awaitable[int]],
+) -> Callable[[Session, Options], Coroutine[Any, Any, int]]:
     """Decorate a command so that it holds the locks of all its kubeconfigs, from its first read to its last write."""
 
     @wraps(command)
-    async def run(session: Session, options: _Options) -> int:
+    async def run(session: Session, options: Options) -> int:
         paths = _kubeconfig_paths(options)
         if not any(map(os.path.exists, paths)):
             Path(paths[-1]).parent.mkdir(parents=True, exist_ok=True)

@@ -4,7 +4,6 @@ import asyncio
 import os
 import shlex
 from dataclasses import replace
-from typing import TypeVar
 
 from minik8s.apimachinery import quantity
 from minik8s.cli.cmd.advice import local_command
@@ -23,8 +22,6 @@ from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.util.formats.sizes import megabytes
 from minik8s.util.host import diskspace
 
-_ResultT = TypeVar("_ResultT", bound=Diagnosis | Survey)
-
 _TIMEOUT = 5.0
 _MEGABYTE = 10**6
 #: Less than this is not worth listing.
@@ -35,7 +32,9 @@ _WAIT = (
 )
 
 
-async def with_usage(result: _ResultT, findings: list[Finding], session: Session) -> _ResultT:
+async def with_usage[ResultT: Diagnosis | Survey](
+    result: ResultT, findings: list[Finding], session: Session
+) -> ResultT:
     """Return a result whose ``findings``, which are about short disks, say what fills the cluster's own."""
     home = home_of(session.config)
     if home is None:
@@ -77,7 +76,7 @@ async def _explain(findings: list[Finding], client: Client, provider: Provider) 
     return explained
 
 
-def _with(result: _ResultT, explained: dict[int, Finding]) -> _ResultT:
+def _with[ResultT: Diagnosis | Survey](result: ResultT, explained: dict[int, Finding]) -> ResultT:
     """Replace findings, which ``explained`` has by their ids."""
     return replace(result, findings=tuple(explained.get(id(each), each) for each in result.findings))
 
@@ -86,7 +85,7 @@ async def _has_room(client: Client, node: str, room: Room) -> bool:
     """Return whether the disk is known to be above the hard eviction thresholds of a node's kubelet."""
     try:
         answer = await client.json("GET", f"/api/v1/nodes/{node}/proxy/configz", timeout=_TIMEOUT)
-    except (ApiError, TransportError):
+    except ApiError, TransportError:
         return False
     configuration = answer["kubeletconfig"]
     amounts = {"available": (room.free, room.size), "inodesFree": (room.free_inodes, room.inodes)}
@@ -117,7 +116,7 @@ async def _claims(client: Client) -> dict[str, str]:
         listed = await client.json(
             "GET", "/api/v1/persistentvolumes", params={"resourceVersion": "0"}, timeout=_TIMEOUT
         )
-    except (ApiError, TransportError):
+    except ApiError, TransportError:
         return {}
     references = {volume["metadata"]["name"]: volume["spec"].get("claimRef") for volume in listed["items"]}
     return {name: f"claim {claim['namespace']}/{claim['name']}" for name, claim in references.items() if claim}

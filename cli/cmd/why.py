@@ -9,7 +9,6 @@ import asyncio
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
@@ -24,8 +23,6 @@ from minik8s.cli.util.session import Session, concurrent, pretty_json
 from minik8s.diagnosis import Diagnosis, Ref, Survey, Url, diagnose, survey, trace_request
 from minik8s.diagnosis.walk import diagnose_components
 from minik8s.kubeclient.rest import ApiError
-
-_ResultT = TypeVar("_ResultT", bound=Diagnosis | Survey)
 
 #: With ``--exit-code``, for a finding. Lower codes mean that the question could not be answered.
 _EXIT_FINDING = 3
@@ -88,7 +85,7 @@ async def why(session: Session, options: WhyOptions) -> int:
     return _exit_code(options, [result])
 
 
-async def _advised(result: _ResultT, session: Session) -> _ResultT:
+async def _advised[ResultT: Diagnosis | Survey](result: ResultT, session: Session) -> ResultT:
     """Complete a result's advice with what only this machine knows."""
     result = advice.aimed(result, session)
     about_disks = [each for each in result.findings if each.reason in ("DiskPressure", "DiskFull") and not each.cluster]

@@ -108,7 +108,7 @@ class Calls:
 
         call = message["call"]
         arguments = message.get("arguments", {})
-        streaming: dict[str, Callable[..., AsyncGenerator[bytes, None]]] = {
+        streaming: dict[str, Callable[..., AsyncGenerator[bytes]]] = {
             "stream": self._stream,
             "exec": partial(self._exec, shell_input),
             "drain": partial(draining.drain, self._session),
@@ -176,11 +176,11 @@ class Calls:
         content = (await self._client.request(method, path, **options)).content
         return secrets.conceal_response(content) if secrets.holds_secrets(path) else content
 
-    def _stream(self, path: str, **options: Any) -> AsyncGenerator[bytes, None]:
-        chunks = cast(AsyncGenerator[bytes, None], self._client.stream(path, **options))
+    def _stream(self, path: str, **options: Any) -> AsyncGenerator[bytes]:
+        chunks = cast(AsyncGenerator[bytes], self._client.stream(path, **options))
         return secrets.conceal_watch(chunks) if secrets.holds_secrets(path) else chunks
 
-    async def _exec(self, shell_input: _Input, path: str, params: dict[str, Any]) -> AsyncGenerator[bytes, None]:
+    async def _exec(self, shell_input: _Input, path: str, params: dict[str, Any]) -> AsyncGenerator[bytes]:
         """Run a command in a container and yield its output, each piece preceded by its channel number."""
         async with streams.connect(self._client, path, params, _EXEC_PROTOCOLS) as channels:
 

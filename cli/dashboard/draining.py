@@ -7,7 +7,7 @@ from minik8s.cli.cmd import drain as command
 from minik8s.cli.util.session import Session
 
 
-async def drain(session: Session, node: str, force: bool, delete_emptydir_data: bool) -> AsyncGenerator[bytes, None]:
+async def drain(session: Session, node: str, force: bool, delete_emptydir_data: bool) -> AsyncGenerator[bytes]:
     """Drain a node, except for its DaemonSets' pods, and yield the lines that the command prints.
 
     Closing the generator stops the drain, and leaves the node cordoned.

@@ -22,7 +22,7 @@ from minik8s.kubeclient.transport.wire import TransportError
 PUBLISHED_PORT = "MK8S_DASHBOARD_PUBLISHED_PORT"
 
 
-async def forward(session: Session, path: str, port: str) -> AsyncGenerator[bytes, None]:
+async def forward(session: Session, path: str, port: str) -> AsyncGenerator[bytes]:
     """Yield the number of a local port that leads to a port of the Service, Pod or workload at ``path``, and serve it
     until cancelled. Each connection chooses its pod, so the port outlasts a rollout. Raises CliError if none runs.
     """

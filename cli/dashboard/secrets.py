@@ -82,7 +82,7 @@ def conceal_response(content: bytes) -> bytes:
     return orjson.dumps(_conceal_any(orjson.loads(content)))
 
 
-async def conceal_watch(chunks: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+async def conceal_watch(chunks: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
     """Conceal each event in a watch of Secrets."""
     rest = b""
     async with contextlib.aclosing(chunks):

@@ -157,4 +157,6 @@ def align(lines: list[str], *, padding: int = 2) -> list[str]:
             for i in block:
                 widths[i][column] = width + padding
             block = []
-    return ["".join(map(str.ljust, row, row_widths)) for row, row_widths in zip(rows, widths, strict=True)]
+    return [
+        "".join(map(str.ljust, row, row_widths, strict=False)) for row, row_widths in zip(rows, widths, strict=True)
+    ]

@@ -15,7 +15,7 @@ def check_key_pair(certificate: bytes, key: bytes) -> None:
     try:
         certified = x509.load_pem_x509_certificate(certificate).public_key()
         public = load_pem_private_key(key, None).public_key()
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         raise CliError("tls: --cert must be a certificate, and --key an unencrypted private key") from None
     if certified != public:
         raise CliError("tls: private key does not match public key")

@@ -21,7 +21,7 @@ class Config(NamedTuple):
     #: For each kind, the fields that name an object of it.
     references: dict[Gvk, list[FieldSpec]]
 
-    def merged(self, other: "Config") -> "Config":
+    def merged(self, other: Config) -> Config:
         fields = dict(self.fields)
         references = dict(self.references)
         for name, specs in other.fields.items():

@@ -36,7 +36,7 @@ _AS_WRITTEN = reader.Dialect(_Plain, _Plain, in_flow=_InFlow, folded=_Folded)
 class Root:
     """The directory of one kustomization. It may read files only in or below it."""
 
-    def __init__(self, path: str, parent: "Root | None" = None) -> None:
+    def __init__(self, path: str, parent: Root | None = None) -> None:
         self.path: Path = _resolve(parent.path if parent else Path(), path)
         self.parent = parent
         if not os.path.isdir(self.path):

@@ -13,7 +13,7 @@ from minik8s.cli.kustomize.openapi import MergedList, Schema
 _DIRECTIVE = "$patch"
 
 
-def merge(old: Node, patch: Node, schema: "Schema | MergedList | None" = None) -> Node:
+def merge(old: Node, patch: Node, schema: Schema | MergedList | None = None) -> Node:
     """Apply a strategic merge patch to a node. Return the result, or None if the patch deletes the node."""
     if is_null(patch) and (patch is not None or old is None):
         return None
@@ -36,7 +36,7 @@ def _checked_directive(directive: Node) -> str:
     return text_of(directive)
 
 
-def _merge_map(old: Node, patch: Map | None, schema: "Schema | None") -> Map | None:
+def _merge_map(old: Node, patch: Map | None, schema: Schema | None) -> Map | None:
     """Merge two mappings field by field, obeying the patch's ``$patch`` directive."""
     for source in (old, patch):  # an object of a known kind is recognized at any depth
         if schema is None and isinstance(source, dict):

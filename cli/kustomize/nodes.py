@@ -10,14 +10,14 @@ import re
 from dataclasses import dataclass, replace
 from datetime import datetime
 from decimal import Decimal
-from typing import Any, TypeAlias
+from typing import Any
 
 from minik8s.cli.kustomize.errors import BuildError, Unsupported
 from minik8s.util.formats.reader import scalars
 
 #: A Scalar, a list of nodes or a Map. None stands for a field that is absent.
-Node: TypeAlias = Any
-Map: TypeAlias = dict[str, Node]
+type Node = Any
+type Map = dict[str, Node]
 
 _TAGS = {type(None): "null", bool: "bool", int: "int", float: "float", str: "str"}
 _TIMESTAMP = re.compile(
@@ -41,7 +41,7 @@ class Scalar:
     #: Whether it is a ``>`` block.
     folded: bool = False
 
-    def assign(self, value: "Scalar") -> None:
+    def assign(self, value: Scalar) -> None:
         """Copy another scalar's text and tag into this one, keeping this one's quoting."""
         self.text = value.text
         self.tag = value.tag

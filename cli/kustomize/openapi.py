@@ -5,21 +5,21 @@ to kustomize, a kind or field added since then is like that of a custom resource
 """
 
 from itertools import product
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 
 class MergedList(NamedTuple):
     """A list whose items merge by ``keys``. Without keys it is a set of scalars."""
 
     keys: tuple[str, ...]
-    items: "Schema | None" = None
+    items: Schema | None = None
 
 
 #: The fields that lead to merged lists.
-Schema: TypeAlias = "dict[str, Schema | MergedList]"
+type Schema = dict[str, Schema | MergedList]
 
 
-def _by(*keys: str, **items: "Schema | MergedList") -> MergedList:
+def _by(*keys: str, **items: Schema | MergedList) -> MergedList:
     """Return a list that merges by ``keys``. The keyword arguments are the schema of its items."""
     return MergedList(keys, items)
 
@@ -109,7 +109,7 @@ _SCHEMAS: dict[str, Schema] = {
 }  # fmt: skip
 
 
-def schema_of(api_version: str, kind: str) -> "Schema | None":
+def schema_of(api_version: str, kind: str) -> Schema | None:
     """Return the merge schema of a kind, or None if kustomize does not know it, in which case patches replace its
     lists.
     """

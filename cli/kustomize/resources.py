@@ -35,19 +35,19 @@ class Gvk(NamedTuple):
     kind: str = ""
 
     @classmethod
-    def parse(cls, api_version: str, kind: str) -> "Gvk":
+    def parse(cls, api_version: str, kind: str) -> Gvk:
         group, slash, version = api_version.partition("/")
         return cls(group, version, kind) if slash else cls("", api_version, kind)
 
     @classmethod
-    def from_spec(cls, spec: Spec) -> "Gvk":
+    def from_spec(cls, spec: Spec) -> Gvk:
         return cls(spec["group"], spec["version"], spec["kind"])
 
     @property
     def api_version(self) -> str:
         return f"{self.group}/{self.version}" if self.group else self.version
 
-    def selects(self, other: "Gvk") -> bool:
+    def selects(self, other: Gvk) -> bool:
         """Return whether ``other`` has this group, version and kind. An empty field matches any value."""
         return self.kind in ("", other.kind) and self.group in ("", other.group) and self.version in ("", other.version)
 
@@ -58,7 +58,7 @@ class ResourceId(NamedTuple):
     namespace: str
 
     @classmethod
-    def from_object(cls, obj: Object) -> "ResourceId":
+    def from_object(cls, obj: Object) -> ResourceId:
         """Return the ID of a plain JSON object."""
         gvk = Gvk.parse(str(obj.get("apiVersion") or ""), str(obj["kind"]))
         meta = obj.get("metadata") or {}
@@ -69,7 +69,7 @@ class ResourceId(NamedTuple):
         return NO_NAMESPACE if (self.gvk.api_version, self.gvk.kind) in CLUSTER_SCOPED else self.namespace or "default"
 
     @property
-    def key(self) -> "ResourceId":
+    def key(self) -> ResourceId:
         """The ID in a form for comparison: an unset namespace becomes ``default``, and a cluster-scoped kind's becomes
         ``NO_NAMESPACE``.
         """

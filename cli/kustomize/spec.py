@@ -5,7 +5,7 @@ As in Go's JSON decoder, field names match in any case, unknown fields are error
 
 import os
 import sys
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from minik8s.cli.kustomize import files
 from minik8s.cli.kustomize.errors import BuildError, Unsupported
@@ -13,9 +13,9 @@ from minik8s.cli.kustomize.filenames import NAMES
 from minik8s.util.formats.reader import Document
 
 #: A checked mapping in which every field of its shape is present.
-Spec: TypeAlias = dict[str, Any]
+type Spec = dict[str, Any]
 #: The keys and indexes that lead to a value in a document.
-_Path: TypeAlias = tuple[str | int, ...]
+type _Path = tuple[str | int, ...]
 
 
 class _Optional(NamedTuple):

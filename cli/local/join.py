@@ -8,7 +8,7 @@ import sys
 import time
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, TypeVar
+from typing import Any
 
 from cryptography import x509
 
@@ -37,14 +37,12 @@ from minik8s.cluster.state.spec import Spec
 _TOKEN_TTL = 24 * 3600.0
 _CONTROL_PLANE_TOKEN_TTL = 2 * 3600.0
 
-_OptionsT = TypeVar("_OptionsT")
 
-
-def _reporting(command: Callable[[_OptionsT], None]) -> Callable[[_OptionsT], int]:
+def _reporting[OptionsT](command: Callable[[OptionsT], None]) -> Callable[[OptionsT], int]:
     """Decorate a command, so that its ClusterError is printed and becomes the exit code."""
 
     @wraps(command)
-    def run(options: _OptionsT) -> int:
+    def run(options: OptionsT) -> int:
         try:
             command(options)
         except ClusterError as error:

@@ -6,7 +6,6 @@ import os
 import sys
 from collections.abc import Callable
 from functools import wraps
-from typing import TypeVar
 
 from minik8s.cli import flags
 from minik8s.cli.command import declare_local
@@ -23,14 +22,12 @@ from minik8s.cluster.state.home import Home
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.util.errors import error_text
 
-_OptionsT = TypeVar("_OptionsT", bound=NameOptions)
 
-
-def _on_cluster(command: Callable[[Home, _OptionsT], int]) -> Callable[[_OptionsT], int]:
+def _on_cluster[OptionsT: NameOptions](command: Callable[[Home, OptionsT], int]) -> Callable[[OptionsT], int]:
     """Decorate a command, so that it gets the selected cluster, and its failure is printed."""
 
     @wraps(command)
-    def run_reporting_errors(options: _OptionsT) -> int:
+    def run_reporting_errors(options: OptionsT) -> int:
         try:
             return command(Home(selection.cluster(options.name)), options)
         except (ApiError, TransportError) as error:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 _ADDRESS_TIMEOUT = 20.0
 
 
-def wait_and_show(files: list[str], result: "Result", progress: Progress, timeout: float | None) -> int:
+def wait_and_show(files: list[str], result: Result, progress: Progress, timeout: float | None) -> int:
     """Wait for the applied workloads and print their URLs. Return 1, after printing the reason, if one fails to start.
 
     Without ``timeout``, wait for as long as there is progress.
@@ -40,7 +40,7 @@ def _workloads(manifests: list[dict[str, Any]], *, has_nodes: bool) -> list[work
     return awaited
 
 
-async def _wait_and_show(files: list[str], result: "Result", progress: Progress, deadline: Deadline) -> int:
+async def _wait_and_show(files: list[str], result: Result, progress: Progress, deadline: Deadline) -> int:
     manifests = read(files)
     async with Client(Config.load(str(result.home.own_kubeconfig)), user_agent="mk8s-up") as client:
         wanted = _workloads(manifests, has_nodes=bool(result.spec.node_names))
@@ -62,7 +62,7 @@ def _url(address: str, port: int) -> str:
 
 
 async def _show_service(
-    client: Client, result: "Result", name: str, namespace: str, progress: Progress, deadline: Deadline
+    client: Client, result: Result, name: str, namespace: str, progress: Progress, deadline: Deadline
 ) -> None:
     """Wait until a Service that is reachable from this machine answers, and print where."""
     async with progress.spinning(f"waiting for service {name} to answer"):
@@ -80,7 +80,7 @@ async def _show_service(
         progress.done(f"service {name} accepts connections at {address}:{port}, and sends no reply to HTTP")
 
 
-async def _await_answer(result: "Result", address: str, port: int, deadline: Deadline) -> tuple[Outcome, str]:
+async def _await_answer(result: Result, address: str, port: int, deadline: Deadline) -> tuple[Outcome, str]:
     """Wait for a server at an address. Return the outcome and, if the server is not the cluster's, the reason."""
     is_routed = not isinstance(result.spec.layout, Compose) and not ip_address(address).is_loopback
     if is_routed and (stranger := stranger_at(result.spec, result.home, address, port)):
@@ -90,7 +90,7 @@ async def _await_answer(result: "Result", address: str, port: int, deadline: Dea
 
 
 async def _service_address(
-    client: Client, result: "Result", name: str, namespace: str, deadline: Deadline
+    client: Client, result: Result, name: str, namespace: str, deadline: Deadline
 ) -> tuple[str, int]:
     """Return the address and port of a Service's load balancer or NodePort; an empty address if it has neither."""
     service = await client.resource("v1", "services").get(name, namespace)
@@ -109,7 +109,7 @@ async def _service_address(
 
 
 async def _show_ingress(
-    client: Client, result: "Result", name: str, namespace: str, progress: Progress, deadline: Deadline
+    client: Client, result: Result, name: str, namespace: str, progress: Progress, deadline: Deadline
 ) -> None:
     """Wait until an Ingress's controller answers, and print the curl command that reaches it."""
     async with progress.spinning(f"waiting for ingress {name} to answer"):

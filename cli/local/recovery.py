@@ -8,7 +8,6 @@ import signal
 from collections.abc import Callable
 from functools import wraps
 from pathlib import Path
-from typing import TypeVar
 
 from minik8s.cli import flags
 from minik8s.cli.command import declare_local
@@ -27,14 +26,12 @@ from minik8s.cluster.state.home import Home
 
 _BYTES_PER_MEGABYTE = 1e6
 
-_OptionsT = TypeVar("_OptionsT")
 
-
-def _reporting(command: Callable[[_OptionsT], None]) -> Callable[[_OptionsT], int]:
+def _reporting[OptionsT](command: Callable[[OptionsT], None]) -> Callable[[OptionsT], int]:
     """Decorate a command, so that a signal interrupts it and its failure is printed and becomes the exit code."""
 
     @wraps(command)
-    def run(options: _OptionsT) -> int:
+    def run(options: OptionsT) -> int:
         signal.signal(signal.SIGTERM, interrupt)  # so that partial files are removed
         if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
             signal.signal(signal.SIGHUP, interrupt)

@@ -83,7 +83,7 @@ class Problem:
         return escaped(": ".join(filter(None, (self.subject, self.reason, " ".join(self.message.split())))))
 
 
-async def wait(client: "Client", workloads: list[Workload], progress: Progress, deadline: Deadline) -> bool:
+async def wait(client: Client, workloads: list[Workload], progress: Progress, deadline: Deadline) -> bool:
     """Wait until Deployments are available and the pods of other kinds have started. On failure, print why and return
     False.
     """
@@ -96,7 +96,7 @@ async def wait(client: "Client", workloads: list[Workload], progress: Progress, 
 class _Waiter:
     """Polls the pending workloads until each has started, or one has failed for too long."""
 
-    def __init__(self, client: "Client", workloads: list[Workload], progress: Progress, deadline: Deadline) -> None:
+    def __init__(self, client: Client, workloads: list[Workload], progress: Progress, deadline: Deadline) -> None:
         self._client = client
         self._progress = progress
         self._deadline = deadline

@@ -48,7 +48,7 @@ def components(config: Config) -> States:
             else:
                 states[name] = ComponentState(state, ignores_policies=ignores_policies)
         return disk_state | states | dict.fromkeys(faults.partitioned(home), ComponentState("partitioned"))
-    except (ClusterError, OSError):
+    except ClusterError, OSError:
         return {}
 
 

@@ -123,7 +123,7 @@ def _slice(value: Any, *bounds: int) -> Any:
 def _exists(value: Any, *keys: Any) -> bool:
     try:
         return _index(value, *keys) is not None
-    except (TypeError, IndexError):
+    except TypeError, IndexError:
         return False
 
 

@@ -72,8 +72,8 @@ class Node(NamedTuple):
     #: The literal text, or the name of the template to call.
     text: str = ""
     pipeline: Pipeline = Pipeline()
-    body: Sequence["Node"] = ()
-    otherwise: Sequence["Node"] = ()
+    body: Sequence[Node] = ()
+    otherwise: Sequence[Node] = ()
 
 
 _CLOSE = Token("close", "}}")
@@ -141,7 +141,7 @@ def _unquote(literal: str) -> str:
 
     try:
         return _ESCAPE.sub(unescape, literal[1:-1]).encode(errors="surrogateescape").decode(errors="surrogateescape")
-    except (KeyError, ValueError, OverflowError):
+    except KeyError, ValueError, OverflowError:
         raise TemplateError("invalid syntax") from None
 
 

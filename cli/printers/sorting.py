@@ -37,5 +37,5 @@ def sort_key(values: list[Any]) -> tuple[int, float, str]:
         return (_NUMBER, float(value), "")
     try:
         return (_NUMBER, quantity.parse(value).milli_value / 1000, "")
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return (_TEXT, 0.0, str(value))

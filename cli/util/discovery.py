@@ -63,7 +63,7 @@ class DiscoveryCache:
             with open(self._path, "rb") as file:
                 rows = jsontext.loads(file.read())
             return [ApiResource(*row[:6], *map(tuple, row[6:])) for row in rows]
-        except (OSError, ValueError, TypeError):
+        except OSError, ValueError, TypeError:
             return []
 
     def save(self, resources: list[ApiResource]) -> None:

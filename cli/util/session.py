@@ -13,7 +13,7 @@ import os
 import sys
 from collections.abc import Callable, Coroutine
 from functools import cached_property, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate
 
 from minik8s.cli.flaggroups import GlobalOptions, LocalFlags
 from minik8s.cli.flags import accepted_flags
@@ -40,9 +40,6 @@ Command = Callable[["Session", Any], Coroutine[Any, Any, int]]
 _DEFAULT_TIMEOUT = 30.0
 #: Stands for ``--request-timeout=0``: a week.
 _NO_TIMEOUT = 7 * 24 * 3600.0
-
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
 
 
 def require(options: GlobalOptions, *flags: str) -> None:
@@ -131,18 +128,18 @@ class Session:
             await self.client.close()
 
 
-def concurrent(
-    part: Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]],
-) -> Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]]:
+def concurrent[**P, T](
+    part: Callable[Concatenate[Session, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Session, P], Coroutine[Any, Any, T]]:
     """Decorate a command, or a part of one, so that it runs on an event loop with an asynchronous session."""
 
     @wraps(part)
-    async def run(session: Session, /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
+    async def run(session: Session, /, *args: P.args, **kwargs: P.kwargs) -> T:
         if session.concurrent:
             return await part(session, *args, **kwargs)
         import asyncio  # noqa: PLC0415
 
-        async def on_loop() -> _T:
+        async def on_loop() -> T:
             inner = Session(session.options, concurrent=True)
             inner.warned = session.warned
             if "config" in session.__dict__:  # a cluster that starts or stops meanwhile must not change the target
@@ -157,9 +154,9 @@ def concurrent(
     return run
 
 
-async def with_timeout(
-    session: Session, seconds: float, part: Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]], *args: Any
-) -> _T:
+async def with_timeout[**P, T](
+    session: Session, seconds: float, part: Callable[Concatenate[Session, P], Coroutine[Any, Any, T]], *args: Any
+) -> T:
     """Run ``part(session, *args)`` and return its result. Raises TimeoutError after ``seconds`` (0: no timeout)."""
     if seconds:
         return await _run_with_timeout(session, seconds, part, *args)

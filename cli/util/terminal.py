@@ -22,6 +22,6 @@ def columns(
     table = ([header] if header else []) + [[escaped(str(cell)) for cell in row] for row in rows]
     widths = [max(3, *map(len, column)) for column in zip_longest(*table, fillvalue="")]
     for row in table:
-        line = "   ".join([*map(str.ljust, row[:-1], widths), *row[-1:]])
+        line = "   ".join([*map(str.ljust, row[:-1], widths, strict=False), *row[-1:]])
         out.write(f"{line.rstrip() if trim else line}\n")
     out.flush()

@@ -53,7 +53,7 @@ class CertificateAuthority:
         self._longest = longest
 
     @classmethod
-    def load(cls, certificate_file: str, key_file: str, longest: float) -> "CertificateAuthority":
+    def load(cls, certificate_file: str, key_file: str, longest: float) -> CertificateAuthority:
         """Load the CA from PEM files. Raises OSError or ValueError if they are unusable."""
         seconds = datetime.timedelta(seconds=longest)
         return cls(Path(certificate_file).read_bytes(), Path(key_file).read_bytes(), seconds)

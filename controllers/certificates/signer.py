@@ -47,7 +47,7 @@ class CSRSigningController(BaseController):
             status["certificate"] = base64.b64encode(certificate).decode()
         await self.api.update_status({**request, "status": status})
 
-    def _load_authority(self) -> "CertificateAuthority":
+    def _load_authority(self) -> CertificateAuthority:
         if self._authority is None:
             options = self.context.options
             self._authority = CertificateAuthority.load(

@@ -32,7 +32,7 @@ class Settings(NamedTuple):
     scale_down_tolerance: float | None = None
     scale_up_tolerance: float | None = None
 
-    def with_behavior(self, spec: Object) -> "Settings":
+    def with_behavior(self, spec: Object) -> Settings:
         """Return these settings with the tolerances from an autoscaler's ``spec.behavior``."""
         behavior = spec.get("behavior") or {}
         return self._replace(

@@ -6,7 +6,7 @@ Amounts are milli-units. A malformed adapter response raises :class:`MetricsUnav
 
 import re
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from minik8s.apimachinery import meta, quantity, selectors
@@ -16,7 +16,6 @@ from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.util.errors import error_text
 from minik8s.util.formats.duration import parse_seconds
 
-_T = TypeVar("_T")
 _CUSTOM = "/apis/custom.metrics.k8s.io"
 _EXTERNAL = "/apis/external.metrics.k8s.io/v1beta1"
 #: Default metric window, in seconds.
@@ -32,7 +31,7 @@ class Metric(NamedTuple):
     selector: str
 
     @classmethod
-    def from_identifier(cls, identifier: Object) -> "Metric":
+    def from_identifier(cls, identifier: Object) -> Metric:
         selector = identifier.get("selector")
         return cls(identifier["name"], str(selectors.from_label_selector(selector)) if selector else "")
 
@@ -96,7 +95,7 @@ class MetricsClient:
         except (KeyError, TypeError) as error:
             raise MetricsUnavailable(f"{error_prefix}: malformed response: {error!r}") from None
 
-    async def _items(self, path: str, error_prefix: str, parse: Callable[[Object], _T], **params: str) -> list[_T]:
+    async def _items[T](self, path: str, error_prefix: str, parse: Callable[[Object], T], **params: str) -> list[T]:
         response = await self._get(path, error_prefix, **params)
         try:
             return [parse(item) for item in response.get("items") or ()]

@@ -6,7 +6,7 @@ patches guarded by the object's uid. Upstream: ``pkg/controller/controller_ref_m
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, ObjectT, ReadOnlyObject
@@ -14,7 +14,6 @@ from minik8s.apimachinery.selectors import NOTHING, Selector
 from minik8s.kubeclient import ApiError, EventRecorder, ResourceClient
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
-T = TypeVar("T")
 _MANAGED_BY = "minik8s.io/managed-by"
 _FEDERATED = "federation.minik8s.io/binding"
 
@@ -54,7 +53,7 @@ def owned_index(owner: ReadOnlyObject) -> str:
 
 
 @dataclass
-class Claims(Generic[T]):
+class Claims[T]:
     """The result of matching objects against an owner's selector.
 
     - ``keep``: owned objects that still match.
@@ -67,7 +66,7 @@ class Claims(Generic[T]):
     release: list[T] = field(default_factory=list)
 
 
-def claim(
+def claim[T](
     selector: Selector,
     owned: Iterable[T],
     orphans: Iterable[T],
@@ -125,7 +124,7 @@ class ControllerRefManager(Generic[ObjectT]):
         )
         return await self.apply(claims, object_of=lambda item: item, wrap=lambda item: item)
 
-    async def apply(
+    async def apply[T](
         self, claims: Claims[T], *, object_of: Callable[[T], ObjectT], wrap: Callable[[ObjectT], T]
     ) -> list[T]:
         """Write the releases and adoptions in ``claims``, and return what is owned afterwards.

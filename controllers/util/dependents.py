@@ -5,7 +5,6 @@ turns their events into owner keys. Adoption and release are in :mod:`controller
 """
 
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from minik8s.apimachinery import meta, selectors, v1
 from minik8s.apimachinery.meta import ObjectT, ReadOnlyObject
@@ -15,7 +14,6 @@ from minik8s.kubeclient import Informer, labelindex
 
 #: The kinds whose controllers own other objects.
 Workload = v1.DaemonSet | v1.Deployment | v1.Job | v1.ReplicaSet | v1.StatefulSet
-_Owner = TypeVar("_Owner", bound=Workload)
 
 
 def selector_of(owner: Workload | v1.PodDisruptionBudget) -> Selector:
@@ -23,7 +21,7 @@ def selector_of(owner: Workload | v1.PodDisruptionBudget) -> Selector:
     return selectors.from_label_selector(owner["spec"].get("selector"))
 
 
-class Dependents(Generic[_Owner]):
+class Dependents[Owner: Workload]:
     """Event handlers that call ``wake`` with the key of every owner affected by a change to a dependent.
 
     ``owners`` is the informer of the owning kind, ``kind`` its name in controller references. ``expectations`` are
@@ -32,12 +30,12 @@ class Dependents(Generic[_Owner]):
 
     def __init__(
         self,
-        owners: Informer[_Owner],
+        owners: Informer[Owner],
         kind: str,
         wake: Callable[[str], None],
         *,
         expectations: ControllerExpectations | None = None,
-        selector: Callable[[_Owner], Selector] = selector_of,
+        selector: Callable[[Owner], Selector] = selector_of,
     ) -> None:
         self._owners = owners
         self._kind = kind

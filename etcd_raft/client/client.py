@@ -68,7 +68,7 @@ class EtcdClient:
         self._stalls = StallDetector(self._connections, lambda: self.connection)
         self._watches: WatchStream | None = None
 
-    async def __aenter__(self) -> "EtcdClient":
+    async def __aenter__(self) -> EtcdClient:
         return self
 
     async def __aexit__(self, *exc: object) -> None:

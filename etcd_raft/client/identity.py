@@ -72,7 +72,7 @@ class StoreIdentity:
         try:
             async with asyncio.timeout(_PROBE_SECONDS):
                 cluster_id, _ = await _identify(channel.unary)
-        except (RpcError, TimeoutError):
+        except RpcError, TimeoutError:
             return None
         finally:
             await channel.close()

@@ -67,7 +67,7 @@ class TxnResult:
         return [_response(op, self.revision) for op in self._response.responses]
 
 
-def _response(op: Any, revision: int) -> "RangeResult | PutResult | DeleteResult | TxnResult":
+def _response(op: Any, revision: int) -> RangeResult | PutResult | DeleteResult | TxnResult:
     match op.WhichOneof("response"):
         case "response_range":
             return RangeResult(op.response_range, revision)

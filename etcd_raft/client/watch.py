@@ -50,7 +50,7 @@ class Watcher:
     ``EtcdError`` if the store rejects the watch. A lost connection is not an error: the watch resumes.
     """
 
-    def __init__(self, stream: "WatchStream", request: Any) -> None:
+    def __init__(self, stream: WatchStream, request: Any) -> None:
         self._stream = stream
         self.request = request
         self.next_revision: int = request.start_revision
@@ -61,7 +61,7 @@ class Watcher:
         self._created = asyncio.Event()
         self._error: EtcdError | None = None
 
-    async def __aenter__(self) -> "Watcher":
+    async def __aenter__(self) -> Watcher:
         self._stream.add(self)
         try:
             await self._created.wait()

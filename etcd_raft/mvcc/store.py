@@ -207,7 +207,7 @@ class Store:
 
     # ---- writing
 
-    def writing(self) -> "WriteTxn":
+    def writing(self) -> WriteTxn:
         return WriteTxn(self)
 
     def append_change(self, change: Change, record: Record) -> None:
@@ -299,7 +299,7 @@ class WriteTxn:
         self.main = store.revision + 1
         self.changes: list[Change] = []
 
-    def __enter__(self) -> "WriteTxn":
+    def __enter__(self) -> WriteTxn:
         return self
 
     def __exit__(self, kind: Any, value: Any, trace: Any) -> None:

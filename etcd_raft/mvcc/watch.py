@@ -27,10 +27,10 @@ class Sink(Protocol):
     @property
     def full(self) -> bool: ...
 
-    def events(self, watcher: "Watcher", revision: int, events: list[bytes]) -> None:
+    def events(self, watcher: Watcher, revision: int, events: list[bytes]) -> None:
         """Deliver the events of one or more whole revisions, ending at ``revision``."""
 
-    def compacted(self, watcher: "Watcher", revision: int) -> None:
+    def compacted(self, watcher: Watcher, revision: int) -> None:
         """Report that the watcher was cancelled because its start revision is compacted."""
 
 

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from minik8s.etcd_raft.raft.core import Raft
 
 
-def step(raft: "Raft", m: Message) -> None:
+def step(raft: Raft, m: Message) -> None:
     match m.type:
         case MessageType.PROPOSE | MessageType.READ_INDEX | MessageType.TRANSFER_LEADER:
             _forward(raft, m)
@@ -31,13 +31,13 @@ def step(raft: "Raft", m: Message) -> None:
             raft.read_states.append(ReadState(m.index, m.context))
 
 
-def _follow(raft: "Raft", sender: int) -> None:
+def _follow(raft: Raft, sender: int) -> None:
     assert raft.leader in (0, sender), f"two leaders in term {raft.term}: {raft.leader:x} and {sender:x}"
     raft.election_elapsed = 0
     raft.leader = sender
 
 
-def _suspect_leader(raft: "Raft") -> None:
+def _suspect_leader(raft: Raft) -> None:
     """Shorten the election timeout, because the transport reports that the leader's process is down.
 
     Forgetting the leader ends the lease that makes us reject pre-votes. A short random wait avoids split votes. This
@@ -48,7 +48,7 @@ def _suspect_leader(raft: "Raft") -> None:
     raft.election_elapsed = max(raft.election_elapsed, raft.election_timeout - 1 - raft.config.random(quarter))
 
 
-def _forward(raft: "Raft", m: Message) -> None:
+def _forward(raft: Raft, m: Message) -> None:
     if raft.leader:
         if m.type == MessageType.PROPOSE and m.sender == raft.id:
             m.term = raft.term  # only this term's leader may accept it, so the proposer can detect its loss
@@ -60,7 +60,7 @@ def _forward(raft: "Raft", m: Message) -> None:
     # Without a leader, reads and transfers are dropped; the caller retries.
 
 
-def _on_append(raft: "Raft", m: Message) -> None:
+def _on_append(raft: Raft, m: Message) -> None:
     log = raft.log
     if m.index < log.committed:  # a stale append: reply with our commit index
         raft.send(Message(MessageType.APPEND_RESPONSE, to=m.sender, index=log.committed))
@@ -80,7 +80,7 @@ def _on_append(raft: "Raft", m: Message) -> None:
     )
 
 
-def _on_snapshot(raft: "Raft", m: Message) -> None:
+def _on_snapshot(raft: Raft, m: Message) -> None:
     snapshot = m.snapshot
     log = raft.log
     assert snapshot is not None, "a snapshot message without a snapshot"

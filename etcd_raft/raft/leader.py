@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from minik8s.etcd_raft.raft.core import Raft
 
 
-def step(raft: "Raft", m: Message) -> None:
+def step(raft: Raft, m: Message) -> None:
     match m.type:
         case MessageType.BEAT:
             broadcast_heartbeat(raft)
@@ -35,7 +35,7 @@ def step(raft: "Raft", m: Message) -> None:
             _on_member_message(raft, m, progress)
 
 
-def _on_member_message(raft: "Raft", m: Message, progress: Progress) -> None:
+def _on_member_message(raft: Raft, m: Message, progress: Progress) -> None:
     match m.type:
         case MessageType.APPEND_RESPONSE:
             _on_append_response(raft, m, progress)
@@ -53,13 +53,13 @@ def _on_member_message(raft: "Raft", m: Message, progress: Progress) -> None:
 # ---- replication
 
 
-def broadcast_append(raft: "Raft") -> None:
+def broadcast_append(raft: Raft) -> None:
     for member in sorted(raft.progress):
         if member != raft.id:
             send_append(raft, member)
 
 
-def send_append(raft: "Raft", to: int, send_if_empty: bool = True) -> bool:
+def send_append(raft: Raft, to: int, send_if_empty: bool = True) -> bool:
     """Send the follower ``to`` the entries it lacks, within its window, or a snapshot if they are compacted.
 
     Return whether a message was sent. ``send_if_empty`` allows an append without entries, which still carries the
@@ -93,7 +93,7 @@ def send_append(raft: "Raft", to: int, send_if_empty: bool = True) -> bool:
     return True
 
 
-def _send_snapshot(raft: "Raft", to: int, progress: Progress) -> bool:
+def _send_snapshot(raft: Raft, to: int, progress: Progress) -> bool:
     """Send a snapshot to a follower whose next entry is compacted. Return whether it was sent."""
     if not progress.recent_active:
         return False  # do not send a snapshot to an inactive follower
@@ -106,7 +106,7 @@ def _send_snapshot(raft: "Raft", to: int, progress: Progress) -> bool:
     return True
 
 
-def maybe_commit(raft: "Raft") -> bool:
+def maybe_commit(raft: Raft) -> bool:
     """Advance the commit index as far as the voters' match indexes make safe, and return whether it moved."""
     index = committed_index(raft.voters, {member: p.match for member, p in raft.progress.items()})
     # Only an entry of this term is committed by counting replicas (paper 5.4.2). Suppose that in term 4 we have copied
@@ -118,14 +118,14 @@ def maybe_commit(raft: "Raft") -> bool:
     return True
 
 
-def _commit(raft: "Raft", index: int) -> None:
+def _commit(raft: Raft, index: int) -> None:
     """Commit the entries up to ``index``, which makes room for as many bytes of new proposals."""
     committed_size = sum(len(entry.data) for entry in raft.log.slice(raft.log.committed + 1, index + 1))
     raft.uncommitted_size = max(0, raft.uncommitted_size - committed_size)
     raft.log.commit_to(index)
 
 
-def _on_append_response(raft: "Raft", m: Message, progress: Progress) -> None:
+def _on_append_response(raft: Raft, m: Message, progress: Progress) -> None:
     """Record that a member's log matches up to ``m.index``, commit what that allows, and send it more."""
     progress.recent_active = True
     if m.reject:
@@ -157,7 +157,7 @@ def _on_append_response(raft: "Raft", m: Message, progress: Progress) -> None:
         raft.send(Message(MessageType.TIMEOUT_NOW, to=m.sender))
 
 
-def _on_append_rejected(raft: "Raft", m: Message, progress: Progress) -> None:
+def _on_append_rejected(raft: Raft, m: Message, progress: Progress) -> None:
     """Probe again at the last index where the two logs can still match.
 
     Going back by one entry would take a round trip for each. But terms never decrease along a log, so each side can
@@ -193,11 +193,11 @@ def _on_snapshot_status(m: Message, progress: Progress) -> None:
 # ---- heartbeats and reads
 
 
-def broadcast_heartbeat(raft: "Raft") -> None:
+def broadcast_heartbeat(raft: Raft) -> None:
     _heartbeat_with(raft, raft.read_only.last_context())
 
 
-def _heartbeat_with(raft: "Raft", context: bytes) -> None:
+def _heartbeat_with(raft: Raft, context: bytes) -> None:
     for member in sorted(raft.progress):
         if member == raft.id:
             continue
@@ -206,7 +206,7 @@ def _heartbeat_with(raft: "Raft", context: bytes) -> None:
         raft.send(Message(MessageType.HEARTBEAT, to=member, commit=commit, context=context))
 
 
-def _on_heartbeat_response(raft: "Raft", m: Message, progress: Progress) -> None:
+def _on_heartbeat_response(raft: Raft, m: Message, progress: Progress) -> None:
     progress.recent_active = True
     progress.probe_sent = False  # appends have no timer: this is what repeats a lost one
     if progress.match < raft.log.last_index or progress.state == ProgressState.PROBE:
@@ -220,7 +220,7 @@ def _on_heartbeat_response(raft: "Raft", m: Message, progress: Progress) -> None
         _answer_read(raft, request, index)
 
 
-def _on_read_index(raft: "Raft", m: Message) -> None:
+def _on_read_index(raft: Raft, m: Message) -> None:
     # The last leader may have committed entry 9, and answered its client, when we had only heard of 8. A read at 8
     # would miss that write. Committing our own first entry, 10, commits 9 too.
     if not raft.committed_in_term():
@@ -229,7 +229,7 @@ def _on_read_index(raft: "Raft", m: Message) -> None:
         _confirm_read(raft, m)
 
 
-def _confirm_read(raft: "Raft", m: Message) -> None:
+def _confirm_read(raft: Raft, m: Message) -> None:
     if raft.is_singleton():
         _answer_read(raft, m, raft.log.committed)
         return
@@ -239,14 +239,14 @@ def _confirm_read(raft: "Raft", m: Message) -> None:
     _heartbeat_with(raft, m.context)
 
 
-def _answer_read(raft: "Raft", request: Message, index: int) -> None:
+def _answer_read(raft: Raft, request: Message, index: int) -> None:
     if request.sender in (0, raft.id):
         raft.read_states.append(ReadState(index, request.context))
     else:
         raft.send(Message(MessageType.READ_INDEX_RESPONSE, to=request.sender, index=index, context=request.context))
 
 
-def _release_waiting_reads(raft: "Raft") -> None:
+def _release_waiting_reads(raft: Raft) -> None:
     if raft.waiting_reads and raft.committed_in_term():
         waiting = raft.waiting_reads
         raft.waiting_reads = []
@@ -257,7 +257,7 @@ def _release_waiting_reads(raft: "Raft") -> None:
 # ---- leadership
 
 
-def _check_quorum(raft: "Raft") -> None:
+def _check_quorum(raft: Raft) -> None:
     """Step down if no quorum has responded within an election timeout (thesis 6.2)."""
     active = sum(1 for voter in raft.voters if voter == raft.id or raft.progress[voter].recent_active)
     if active < quorum(len(raft.voters)):
@@ -267,7 +267,7 @@ def _check_quorum(raft: "Raft") -> None:
         progress.recent_active = member == raft.id
 
 
-def _on_transfer(raft: "Raft", target: int, progress: Progress) -> None:
+def _on_transfer(raft: Raft, target: int, progress: Progress) -> None:
     if progress.is_learner or target in (raft.id, raft.transferee):
         return
     raft.transferee = target
@@ -281,7 +281,7 @@ def _on_transfer(raft: "Raft", target: int, progress: Progress) -> None:
 # ---- proposals and membership
 
 
-def _on_propose(raft: "Raft", m: Message) -> None:
+def _on_propose(raft: Raft, m: Message) -> None:
     if raft.id not in raft.progress:
         raise ProposalDropped("this member has been removed")
     if raft.transferee:  # it must catch up with a log that stands still
@@ -301,7 +301,7 @@ def _on_propose(raft: "Raft", m: Message) -> None:
     broadcast_append(raft)
 
 
-def after_membership_change(raft: "Raft") -> None:
+def after_membership_change(raft: Raft) -> None:
     """Re-evaluate the commit index for the new quorum, and start replicating to new members."""
     if maybe_commit(raft):
         _release_waiting_reads(raft)

@@ -93,7 +93,7 @@ class ConcurrencyService(Services):
                     if event.type == Event.DELETE:
                         break
 
-    async def events(self, key: bytes, end: bytes, revision: int) -> AsyncGenerator[Event, None]:
+    async def events(self, key: bytes, end: bytes, revision: int) -> AsyncGenerator[Event]:
         """Yield the events for a key range, starting at ``revision``."""
         hub = self.state.hub
         queue = _Queue()

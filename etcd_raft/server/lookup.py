@@ -12,7 +12,7 @@ import threading
 from concurrent.futures import Future
 
 #: The lookups that are running. A caller who has given up and tries again joins the earlier one.
-_running: dict[str, "Future[list[str]]"] = {}
+_running: dict[str, Future[list[str]]] = {}
 
 
 async def open_connection(
@@ -40,7 +40,7 @@ async def _addresses(host: str) -> list[str]:
     return [host]
 
 
-def _start(host: str) -> "Future[list[str]]":
+def _start(host: str) -> Future[list[str]]:
     lookup: Future[list[str]] = Future()
     lookup.set_running_or_notify_cancel()  # so that no caller's cancellation ends it
     _running[host] = lookup
@@ -48,7 +48,7 @@ def _start(host: str) -> "Future[list[str]]":
     return lookup
 
 
-def _look_up(host: str, lookup: "Future[list[str]]") -> None:
+def _look_up(host: str, lookup: Future[list[str]]) -> None:
     try:
         answers = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:

@@ -79,7 +79,7 @@ def _write(writer: asyncio.StreamWriter, data: bytes) -> None:
 class Peer:
     """The outgoing connection to one peer, which reconnects until closed."""
 
-    def __init__(self, owner: "Transport", id: int, urls: list[str]) -> None:
+    def __init__(self, owner: Transport, id: int, urls: list[str]) -> None:
         self._owner = owner
         self.id = id
         self.urls = urls

@@ -33,9 +33,9 @@ def connect(
     image_dir: str = "",
     hide: tuple[str, ...] = (),
     pod_infra_container_image: str = "",
-    log_limits: "LogLimits | None" = None,
-    cni: "Plugins | None" = None,
-) -> "tuple[RuntimeService, ImageService]":
+    log_limits: LogLimits | None = None,
+    cni: Plugins | None = None,
+) -> tuple[RuntimeService, ImageService]:
     """Create the runtime and image services for a ``--container-runtime-endpoint``.
 
     No I/O happens before ``runtime.start()``.

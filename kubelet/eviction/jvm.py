@@ -18,6 +18,6 @@ def lacks_heap_size(pid: int) -> bool:
         if b"/libjvm.so" not in (process / "maps").read_bytes():
             return False
         options = [(process / "cmdline").read_bytes(), *_OPTIONS.findall((process / "environ").read_bytes())]
-    except (FileNotFoundError, ProcessLookupError, PermissionError):
+    except FileNotFoundError, ProcessLookupError, PermissionError:
         return False
     return not any(map(_HEAP_SIZE.search, options))

@@ -88,7 +88,7 @@ def _is_failed(node: v1.Node | None) -> bool:
     return node is not None and (node["metadata"].get("annotations") or {}).get(hollow.FAILED) == "true"
 
 
-async def _run_after(earlier: "asyncio.Task[None] | None", kubelet: HollowKubelet) -> None:
+async def _run_after(earlier: asyncio.Task[None] | None, kubelet: HollowKubelet) -> None:
     """Run a node once its earlier run has cleaned up."""
     if earlier is not None:
         await asyncio.wait([earlier])

@@ -56,7 +56,7 @@ def _matches(host: str, path: str, image: Reference) -> bool:
         return host == image.registry
     globs, wanted_port = _split_host(host)
     labels, port = _split_host(image.registry)
-    return wanted_port == port and len(globs) == len(labels) and all(map(_label_matches, labels, globs))
+    return wanted_port == port and len(globs) == len(labels) and all(map(_label_matches, labels, globs, strict=False))
 
 
 def _label_matches(label: str, glob: str) -> bool:
@@ -73,7 +73,7 @@ def _credential(entry: Any) -> Credential | None:
     if auth := entry.get("auth"):
         try:
             user, colon, password = base64.b64decode(auth.strip() + "==").decode().partition(":")  # padding is optional
-        except (ValueError, AttributeError, TypeError):
+        except ValueError, AttributeError, TypeError:
             return None
         if not colon:
             return None

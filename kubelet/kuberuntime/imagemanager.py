@@ -94,7 +94,7 @@ def _auths(secret: Object) -> dict[str, Any]:
             auths = orjson.loads(base64.b64decode(data[".dockercfg"]))
         else:
             return {}
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return {}
     return auths if isinstance(auths, dict) else {}
 

@@ -52,7 +52,7 @@ class Ipam:
     def _last(self) -> IPv4Address:
         try:
             return IPv4Address(os.readlink(self._directory / _LAST))
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return IPv4Address(0)
 
     def _remember(self, address: IPv4Address) -> None:

@@ -67,7 +67,7 @@ def read(layout: Layout, container: ContainerStatus) -> EndedBy | None:
     try:
         path = _path(layout, container)
         name, _, container_id = (path.read_text() if path else "").partition(" ")
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return None
     return endedby.parse(name) if container_id == container.id else None
 

@@ -38,7 +38,7 @@ class PluginConnection:
                 response_deserializer=response_type.FromString,
             )
             return await send(request, timeout=seconds, wait_for_ready=wait_for_ready)
-        except (asyncio.CancelledError, grpc.aio.UsageError):
+        except asyncio.CancelledError, grpc.aio.UsageError:
             # Closing the channel, as when a driver registers again, cancels its calls. That must not end the caller.
             if (task := asyncio.current_task()) and task.cancelling():
                 raise

@@ -33,7 +33,7 @@ class Milestones:
         self._span: Span | None = None
         self._until: float | None = None
 
-    def follow(self, span: "OpenSpan") -> None:
+    def follow(self, span: OpenSpan) -> None:
         """Make ``span`` the parent of the milestones to come, which may be long after it has ended."""
         self._span = cast(Span, span)
         self._until = None

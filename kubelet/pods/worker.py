@@ -74,7 +74,7 @@ class PodWorker:
     def __init__(
         self,
         pod: v1.Pod,
-        on_gone: Callable[["PodWorker"], None],
+        on_gone: Callable[[PodWorker], None],
         *,
         cache: PLEG,
         prerequisites: Prerequisites,
@@ -235,7 +235,7 @@ class PodWorker:
         failureevents.resolved(self, "")
         self._on_gone(self)
 
-    def _trace_milestones(self, span: "tracehooks.OpenSpan") -> None:
+    def _trace_milestones(self, span: tracehooks.OpenSpan) -> None:
         from minik8s.kubelet.pods.milestones import Milestones  # noqa: PLC0415 - loaded only while tracing
 
         self._milestones = self._milestones or Milestones(self.pod)

@@ -59,7 +59,7 @@ class ProbeWorker:
     """
 
     def __init__(
-        self, prober: "ProbeManager", kind: ProbeType, pod: v1.Pod, container: v1.Container, status: ContainerStatus
+        self, prober: ProbeManager, kind: ProbeType, pod: v1.Pod, container: v1.Container, status: ContainerStatus
     ) -> None:
         self.prober = prober
         self.kind = kind

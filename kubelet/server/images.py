@@ -61,7 +61,7 @@ class ArchiveLoader:
                     if not keep:
                         copy.truncate(0)
                     await asyncio.to_thread(system.sync, copy.fileno())  # so that the last sync does not block
-        except (ClientDisconnect, TimeoutError):
+        except ClientDisconnect, TimeoutError:
             raise RequestError(400, "the archive is incomplete") from None
         except OSError as error:
             raise RequestError(507, f"cannot record the archive: {error}") from None

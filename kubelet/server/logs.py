@@ -34,7 +34,7 @@ class LogOptions:
     since: float = 0.0  # seconds since the epoch
 
     @classmethod
-    def parse(cls, query: Mapping[str, str], now: float) -> "LogOptions":
+    def parse(cls, query: Mapping[str, str], now: float) -> LogOptions:
         """Parse a request's query. ``now`` is the base of ``sinceSeconds``. Raises BadOptions."""
 
         def flag(name: str) -> bool:

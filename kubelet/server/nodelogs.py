@@ -27,7 +27,7 @@ def handler(folder: Path) -> Callable[[Request], Awaitable[Response]]:
         path = request.path_params["path"]
         try:
             descriptor = paths.beneath(str(folder), path)
-        except (OSError, ValueError):  # ValueError: a NUL byte in the name
+        except OSError, ValueError:  # ValueError: a NUL byte in the name
             return PlainTextResponse("404 page not found\n", status_code=404)
         try:
             mode = os.fstat(descriptor).st_mode

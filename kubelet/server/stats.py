@@ -33,7 +33,7 @@ Handler = Callable[[Request], Awaitable[Response]]
 _TEXT = "text/plain; version=0.0.4; charset=utf-8"
 
 
-def resource_metrics(kubelet: "Host") -> Handler:
+def resource_metrics(kubelet: Host) -> Handler:
     """Return the handler of ``/metrics/resource``."""
 
     async def handler(request: Request) -> Response:
@@ -47,11 +47,11 @@ def resource_metrics(kubelet: "Host") -> Handler:
     return handler
 
 
-def cadvisor_metrics(kubelet: "Host") -> Handler:
+def cadvisor_metrics(kubelet: Host) -> Handler:
     """Return the handler of ``/metrics/cadvisor``."""
 
     @functools.cache
-    def collector() -> "Collector":
+    def collector() -> Collector:
         return Collector(kubelet.runtime, kubelet.layout.root, kubelet.machine)
 
     async def handler(request: Request) -> Response:
@@ -64,7 +64,7 @@ def cadvisor_metrics(kubelet: "Host") -> Handler:
     return handler
 
 
-def probe_metrics(kubelet: "Host") -> Handler:
+def probe_metrics(kubelet: Host) -> Handler:
     """Return the handler of ``/metrics/probes``."""
 
     async def handler(request: Request) -> Response:
@@ -73,11 +73,11 @@ def probe_metrics(kubelet: "Host") -> Handler:
     return handler
 
 
-def metrics(kubelet: "Host") -> Handler:
+def metrics(kubelet: Host) -> Handler:
     """Return the handler of ``/metrics``: the kubelet's own metrics, and the usage of its pods' claims."""
 
     @functools.cache
-    def cache() -> "FsStatsCache":
+    def cache() -> FsStatsCache:
         return FsStatsCache(inodes=True)
 
     async def handler(request: Request) -> Response:
@@ -90,7 +90,7 @@ def metrics(kubelet: "Host") -> Handler:
     return handler
 
 
-def _mounted_claims(kubelet: "Host") -> dict[tuple[str, str], Path]:
+def _mounted_claims(kubelet: Host) -> dict[tuple[str, str], Path]:
     """Return where the volumes of the node's pods are, by the namespace and name of their claims."""
     paths = {}
     for pod in kubelet.workers.pods() if kubelet.workers is not None else []:
@@ -102,7 +102,7 @@ def _mounted_claims(kubelet: "Host") -> dict[tuple[str, str], Path]:
     return paths
 
 
-def summary(kubelet: "Host") -> Handler:
+def summary(kubelet: Host) -> Handler:
     """Return the handler of ``/stats/summary``."""
     sampler = RateSampler(lambda: sample.read(kubelet))
 
@@ -124,7 +124,7 @@ def summary(kubelet: "Host") -> Handler:
     return handler
 
 
-def _running(kubelet: "Host") -> list[Running]:
+def _running(kubelet: Host) -> list[Running]:
     pods = kubelet.workers.pods() if kubelet.workers is not None else []
     running = []
     for pod in pods:
@@ -133,7 +133,7 @@ def _running(kubelet: "Host") -> list[Running]:
     return running
 
 
-def _with_logs(kubelet: "Host", pods: list[Running]) -> list[Running]:
+def _with_logs(kubelet: Host, pods: list[Running]) -> list[Running]:
     def logs(pod: Running) -> dict[str, int]:
         return {container.id: log_bytes(kubelet.layout.log_of(container)) for container in pod.containers}
 

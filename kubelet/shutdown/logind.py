@@ -42,7 +42,7 @@ class Logind:
         self._filter = bus.filter(rule, queue=self._signals)
 
     @classmethod
-    async def connect(cls) -> "Logind":
+    async def connect(cls) -> Logind:
         """Connect to the system bus and subscribe to shutdown signals. Raises one of ``ERRORS``."""
         bus = await asyncio.to_thread(open_dbus_connection, "SYSTEM", enable_fds=True)
         logind = cls(bus)

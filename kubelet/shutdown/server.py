@@ -94,7 +94,7 @@ class ShutdownServer:
         await terminated.wait()
         try:
             await wait.within(self._runtime.list_pod_sandbox(), _ENGINE_SECONDS)
-        except (RuntimeServiceError, TimeoutError):
+        except RuntimeServiceError, TimeoutError:
             log.warning("the runtime does not answer: exiting without stopping the pods")
         else:
             await self._stop_pods(math.inf, lambda: None)

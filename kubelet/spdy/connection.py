@@ -17,7 +17,7 @@ _MAX_UNREAD_BYTES = 1 << 20
 class Stream:
     """One stream of a connection, opened by the client. ``headers`` identify its purpose."""
 
-    def __init__(self, connection: "SpdyConnection", number: int, headers: frames.Headers) -> None:
+    def __init__(self, connection: SpdyConnection, number: int, headers: frames.Headers) -> None:
         self._connection = connection
         self.number = number
         self.headers = headers
@@ -112,7 +112,7 @@ class SpdyConnection:
                             await stream.wait_drained()  # back-pressure, as upstream: a slow reader blocks its client
                     elif not await self._control(frame):
                         return
-        except (OSError, frames.SpdyError):
+        except OSError, frames.SpdyError:
             return
         finally:
             for stream in self._streams.values():

@@ -89,7 +89,7 @@ class Cgroup:
     directories: dict[str, Path]
 
     @property
-    def parent(self) -> "Cgroup":
+    def parent(self) -> Cgroup:
         """The cgroup above this one."""
         return Cgroup(os.path.dirname(self.name), {key: path.parent for key, path in self.directories.items()})
 

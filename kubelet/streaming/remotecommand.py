@@ -196,7 +196,7 @@ async def _pump_in(session: ExecSession, streams: Streams) -> None:
                 await session.write_stdin(data)
         except OSError:
             continue  # the process has closed its stdin, but its output may not have ended
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             log.info("exec: invalid terminal size")
 
 

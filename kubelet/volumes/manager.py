@@ -68,7 +68,7 @@ class VolumeFailure(Exception):
     """A volume could not be set up. The message is upstream's for FailedMount."""
 
     #: The failures of the pod's other volumes in the same attempt.
-    others: Sequence["VolumeFailure"] = ()
+    others: Sequence[VolumeFailure] = ()
 
     def __init__(self, volume: str, reason: str, operation: str = "SetUp") -> None:
         super().__init__(f'MountVolume.{operation} failed for volume "{volume}" : {reason}')
@@ -107,7 +107,7 @@ class VolumeManager:
         allocatable: dict[str, str],
         *,
         root: bool,
-        new_certificates: "Callable[[], CertificateProjections] | None" = None,
+        new_certificates: Callable[[], CertificateProjections] | None = None,
     ) -> None:
         self.claims = claims
         self._layout = layout

@@ -31,7 +31,7 @@ def data(secret: Object) -> dict[str, str]:
     for key, value in (secret.get("data") or {}).items():
         try:
             decoded[key] = base64.b64decode(value).decode("ascii")
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             continue  # treat as absent
     return decoded
 

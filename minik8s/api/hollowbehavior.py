@@ -35,7 +35,7 @@ def _parse_bounded(text: str, maximum: float, expected: str, parse: Callable[[st
     """Parse a number from 0 to ``maximum``. Raises ValueError, which says what was ``expected``."""
     try:
         value = parse(text)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         value = math.nan
     if not 0 <= value <= maximum:
         raise ValueError(f"{text!r}: want {expected}")
@@ -97,7 +97,7 @@ class Behavior:
     cpu_usage: Usage = _IDLE
     memory_usage: Usage = _IDLE
 
-    def overridden(self, annotations: Mapping[str, str]) -> "Behavior":
+    def overridden(self, annotations: Mapping[str, str]) -> Behavior:
         """Return this behavior with a pod's ``hollow.minik8s.io/`` annotations applied. Raises ValueError."""
         overrides = {}
         for key, text in annotations.items():

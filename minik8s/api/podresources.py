@@ -7,17 +7,18 @@ millicores or bytes (:func:`whole`), which is faster and rounds up. Both aggrega
 
 from collections.abc import Callable, Mapping
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.apimachinery.quantity import Quantity
 
 Amounts = dict[str, Quantity]
-N = TypeVar("N", int, Quantity)
 
 
-def aggregate_resources(spec: ReadOnlyObject, resources_of: Callable[[Any], dict[str, N]]) -> dict[str, N]:
+def aggregate_resources[N: (int, Quantity)](
+    spec: ReadOnlyObject, resources_of: Callable[[Any], dict[str, N]]
+) -> dict[str, N]:
     """Return a pod's effective resources: the sum over its containers, or the peak during initialization if that is
     larger.
 
@@ -60,13 +61,13 @@ def is_sidecar(container: ReadOnlyObject) -> bool:
     return container.get("restartPolicy") == "Always"
 
 
-def add(total: dict[str, N], more: Mapping[str, N]) -> None:
+def add[N: (int, Quantity)](total: dict[str, N], more: Mapping[str, N]) -> None:
     """Add ``more`` to ``total``, in place."""
     for name, amount in more.items():
         total[name] = total[name] + amount if name in total else amount
 
 
-def raise_to(total: dict[str, N], least: Mapping[str, N]) -> None:
+def raise_to[N: (int, Quantity)](total: dict[str, N], least: Mapping[str, N]) -> None:
     """Raise each amount in ``total`` to at least that in ``least``, in place."""
     for name, amount in least.items():
         if name not in total or total[name] < amount:

@@ -67,7 +67,7 @@ def load_zone(name: str) -> tzinfo:
         return UTC
     try:
         return ZoneInfo(name)
-    except (KeyError, ValueError, OSError, TypeError, RecursionError):  # the last two: from importing out of tzdata
+    except KeyError, ValueError, OSError, TypeError, RecursionError:  # the last two: from importing out of tzdata
         raise ScheduleError(f"unknown time zone {name}") from None
 
 
@@ -94,7 +94,7 @@ class Schedule:
         fields = _DESCRIPTORS.get(text, text).split()
         if len(fields) != len(_FIELDS):
             raise ScheduleError(f"expected exactly {len(_FIELDS)} fields, found {len(fields)}: [{' '.join(fields)}]")
-        values, stars = zip(*map(_parse_field, fields, _FIELDS), strict=True)
+        values, stars = zip(*map(_parse_field, fields, _FIELDS, strict=False), strict=True)
         self._minutes, self._hours, self._days, self._months, self._weekdays = values
         # If both day fields are restricted, matching either is enough.
         _, _, any_day, _, any_weekday = stars

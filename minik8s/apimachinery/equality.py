@@ -43,7 +43,7 @@ def semantic_equal(a: Any, b: Any, type_name: str, path: str = "") -> bool:
 
 
 @cache
-def _field_at(type_name: str, path: str) -> "Field":
+def _field_at(type_name: str, path: str) -> Field:
     # Imported late, so that a process which only meets identical values never loads the schemas.
     from minik8s.apimachinery.schema.definitions import Field, definition  # noqa: PLC0415
 
@@ -54,13 +54,13 @@ def _field_at(type_name: str, path: str) -> "Field":
     return field
 
 
-def _fields_equal(field: "Field", a: Any, b: Any) -> bool:
+def _fields_equal(field: Field, a: Any, b: Any) -> bool:
     if field.pointer and (a is None) != (b is None):
         return False
     return _values_equal(field.schema, a, b)
 
 
-def _values_equal(schema: "Schema", a: Any, b: Any) -> bool:
+def _values_equal(schema: Schema, a: Any, b: Any) -> bool:
     zero: Any = _ZERO_VALUES.get(schema.kind)
     a = zero if a is None else a
     b = zero if b is None else b
@@ -80,7 +80,7 @@ def _values_equal(schema: "Schema", a: Any, b: Any) -> bool:
     return len(a) == len(b) and all(_values_equal(element, *pair) for pair in zip(a, b, strict=True))
 
 
-def _objects_equal(schema: "Schema", a: dict[str, Any], b: dict[str, Any]) -> bool:
+def _objects_equal(schema: Schema, a: dict[str, Any], b: dict[str, Any]) -> bool:
     for name in a.keys() | b.keys():
         left = a.get(name)
         right = b.get(name)

@@ -41,7 +41,7 @@ class StatusError(Exception):
         return body
 
     @classmethod
-    def from_status(cls, status: dict[str, Any], code: int = 500) -> "StatusError":
+    def from_status(cls, status: dict[str, Any], code: int = 500) -> StatusError:
         """Build the error from a received ``Status``. ``code`` is the fallback if the body has none."""
         return cls(
             int(status.get("code") or code),

@@ -51,7 +51,7 @@ class _Piece(NamedTuple):
 
     steps: list[_Step]
     literal: bool = False
-    body: "list[_Piece] | None" = None
+    body: list[_Piece] | None = None
 
 
 class JSONPath:
@@ -62,7 +62,7 @@ class JSONPath:
         self._pieces = _parse(self.template)
 
     @classmethod
-    def relaxed(cls, expression: str) -> "JSONPath":
+    def relaxed(cls, expression: str) -> JSONPath:
         """Parse an expression whose braces and leading dot are optional, as in custom columns, ``--sort-by`` and
         ``wait``.
         """
@@ -192,7 +192,7 @@ def _unescape(escape: re.Match[str]) -> str:
             return _ESCAPES[code]
         character = chr(int(code, 8) if code.isdigit() else int(code[1:], 16))
         return character.encode().decode()  # a surrogate cannot be printed
-    except (KeyError, ValueError, OverflowError):
+    except KeyError, ValueError, OverflowError:
         raise JSONPathError(f"invalid escape {escape[0]} in a quoted string") from None
 
 

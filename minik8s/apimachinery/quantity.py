@@ -65,22 +65,22 @@ class Quantity:
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Quantity) and self._nanos() == other._nanos()
 
-    def __lt__(self, other: "Quantity") -> bool:
+    def __lt__(self, other: Quantity) -> bool:
         return self._nanos() < other._nanos()
 
     def __hash__(self) -> int:
         return hash(self._nanos())
 
-    def __add__(self, other: "Quantity") -> "Quantity":
+    def __add__(self, other: Quantity) -> Quantity:
         return self._combine(other, 1)
 
-    def __sub__(self, other: "Quantity") -> "Quantity":
+    def __sub__(self, other: Quantity) -> Quantity:
         return self._combine(other, -1)
 
-    def __neg__(self) -> "Quantity":
+    def __neg__(self) -> Quantity:
         return Quantity(-self.unscaled, self.scale, self.format)
 
-    def _combine(self, other: "Quantity", sign: int) -> "Quantity":
+    def _combine(self, other: Quantity, sign: int) -> Quantity:
         scale = min(self.scale, other.scale)
         total = self.unscaled * 10 ** (self.scale - scale) + sign * other.unscaled * 10 ** (other.scale - scale)
         # Like upstream, adding to zero takes the format of the other operand.

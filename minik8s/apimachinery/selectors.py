@@ -392,7 +392,7 @@ class FieldSelector:
     def exact_match(self, field: str) -> str | None:
         return next((term.value for term in self.terms if term.field == field and term.equal), None)
 
-    def transform(self, rename: Callable[[str], str]) -> "FieldSelector":
+    def transform(self, rename: Callable[[str], str]) -> FieldSelector:
         """Return the selector with each field mapped by ``rename``, which raises for an unsupported field."""
         return FieldSelector(tuple(FieldTerm(rename(term.field), term.equal, term.value) for term in self.terms))
 

@@ -2,14 +2,12 @@
 
 from collections.abc import Callable
 from functools import lru_cache, wraps
-from typing import TypeVar
 
-Result = TypeVar("Result")
 _MAX_CACHED_LENGTH = 256
 _clears: list[Callable[[], None]] = []
 
 
-def expiring_cache(count: int) -> Callable[[Callable[..., Result]], Callable[..., Result]]:
+def expiring_cache[Result](count: int) -> Callable[[Callable[..., Result]], Callable[..., Result]]:
     """Return an ``lru_cache`` decorator whose cache is emptied by ``clear``."""
 
     def decorate(function: Callable[..., Result]) -> Callable[..., Result]:
@@ -20,7 +18,7 @@ def expiring_cache(count: int) -> Callable[[Callable[..., Result]], Callable[...
     return decorate
 
 
-def string_cache(count: int) -> Callable[[Callable[[str], Result]], Callable[[str], Result]]:
+def string_cache[Result](count: int) -> Callable[[Callable[[str], Result]], Callable[[str], Result]]:
     """Return an ``lru_cache`` decorator for a function of one string. Long strings bypass the cache, to bound its
     memory.
     """

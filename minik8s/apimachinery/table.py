@@ -66,7 +66,7 @@ class Row(NamedTuple):
 
 def table(
     columns: Sequence[Column],
-    rows: Iterable["Row"],
+    rows: Iterable[Row],
     list_metadata: dict[str, Any] | None = None,
     *,
     with_columns: bool = True,

@@ -12,7 +12,7 @@ import logging
 import socket
 import tarfile
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import docker
 
@@ -39,7 +39,6 @@ _EXIT_PING_SECONDS = 10
 
 #: The protocol and port on the host -> the port of the backends.
 Ports = dict[tuple[str, int], int]
-_Result = TypeVar("_Result")
 
 
 class DockerCloud:
@@ -65,7 +64,7 @@ class DockerCloud:
             self._pool.claim(entry["Labels"][_SERVICE], "", parse_address(entry["Labels"][_ADDRESS], 4))
 
     @classmethod
-    async def connect(cls, pool: str, node_network: str) -> "DockerCloud":
+    async def connect(cls, pool: str, node_network: str) -> DockerCloud:
         def connect() -> DockerCloud:
             api = docker.APIClient(_ENGINE, version="auto", timeout=_TIMEOUT_SECONDS)
             return cls(api, api.inspect_container(socket.gethostname()), pool, node_network)
@@ -199,7 +198,7 @@ def _node_ports(service: Object) -> Ports:
     }
 
 
-async def _in_thread(call: Callable[[], _Result]) -> _Result:
+async def _in_thread[Result](call: Callable[[], Result]) -> Result:
     """Run blocking calls to the engine. If cancelled, wait for them, so that no container appears after ``close``."""
     running = asyncio.ensure_future(asyncio.to_thread(call))
     try:

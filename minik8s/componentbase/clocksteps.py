@@ -36,7 +36,7 @@ class StepDetector:
         return self._reported != previous
 
 
-def watch(loop: "asyncio.AbstractEventLoop") -> None:
+def watch(loop: asyncio.AbstractEventLoop) -> None:
     """Keep this process's ``World.clock_steps`` current, and notify its clock listeners after each step."""
     detector = StepDetector()
     MACHINE.clock_steps = detector.total

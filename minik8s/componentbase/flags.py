@@ -20,14 +20,13 @@ import math
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import MappingProxyType
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from minik8s.componentbase import upstream
 from minik8s.util.formats import reader
 from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.strconv import parse_bool
 
-T = TypeVar("T")
 #: Converts a configuration document to flag names and values; raises ValueError. A ``Path`` starts at the file.
 Configured = Callable[[dict[str, Any]], Mapping[str, Any]]
 _Sign = Literal["positive", "non-negative", "any"]
@@ -100,7 +99,7 @@ def several(default: str, help: str, *, name: str = "", required: bool = False) 
 # -- parsing --
 
 
-def parse(
+def parse[T](
     options: type[T],
     argv: Sequence[str] | None,
     program: str,
@@ -137,7 +136,7 @@ def parse(
         parser.error(str(error))
 
 
-def declared(options: type) -> dict[str, "dataclasses.Field[Any]"]:
+def declared(options: type) -> dict[str, dataclasses.Field[Any]]:
     """Return the fields of a dataclass that are flags, by the flags' names."""
     return {_name(field): field for field in dataclasses.fields(options) if field.metadata}
 
@@ -177,17 +176,17 @@ def _is_upstream_flag(program: str, name: str) -> bool:
     return name in upstream.unimplemented_flags(program)
 
 
-def _check_required(fields: Mapping[str, "dataclasses.Field[Any]"], values: Mapping[str, Any]) -> None:
+def _check_required(fields: Mapping[str, dataclasses.Field[Any]], values: Mapping[str, Any]) -> None:
     required = {name: field for name, field in fields.items() if field.metadata["required"]}
     if missing := [f"--{name}" for name, field in required.items() if not values.get(field.name)]:
         raise ValueError(f"the following arguments are required: {', '.join(missing)}")
 
 
-def _name(field: "dataclasses.Field[Any]") -> str:
+def _name(field: dataclasses.Field[Any]) -> str:
     return field.metadata["name"] or field.name.replace("_", "-")
 
 
-def _add(parser: argparse.ArgumentParser, name: str, field: "dataclasses.Field[Any]") -> None:
+def _add(parser: argparse.ArgumentParser, name: str, field: dataclasses.Field[Any]) -> None:
     """Add the flag that a dataclass field declares to ``parser``."""
     metadata = field.metadata
     read = metadata["read"]

@@ -31,7 +31,7 @@ def samples() -> dict[tuple[str, ...], float]:
     return {tuple(sample.labels.values()): sample.value for sample in family.samples if sample.name == METRIC}
 
 
-def _counter(world: World) -> "Counter":
+def _counter(world: World) -> Counter:
     from prometheus_client import Counter  # noqa: PLC0415 - a process without errors may never need it
 
     return Counter(METRIC, HELP, LABELS, registry=world.metrics_registry)

@@ -51,7 +51,7 @@ class HealthServer:
         self._server = WebServer(self._serve, idle=_IDLE_SECONDS)
 
     @classmethod
-    def from_options(cls, options: Serving) -> "HealthServer":
+    def from_options(cls, options: Serving) -> HealthServer:
         return cls(
             options.bind_address,
             options.secure_port,

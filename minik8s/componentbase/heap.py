@@ -39,7 +39,7 @@ def start() -> Callable[[], None]:
     return restore
 
 
-def _maintain(collector: "Collector") -> None:
+def _maintain(collector: Collector) -> None:
     """Collect garbage and return free heap pages to the kernel, once a minute. glibc trims only the top of its heap."""
     if collector.is_due():
         collector.collect()

@@ -60,7 +60,7 @@ class _Formatter(logging.Formatter):
         return text
 
 
-def log_unless_disconnected(loop: "asyncio.AbstractEventLoop", context: dict[str, Any]) -> None:
+def log_unless_disconnected(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
     """Log an event loop's error, unless it only says that an abandoned connection attempt has failed.
 
     If a connection attempt is cancelled as its handshake ends, uvloop closes the socket, still writes the last message

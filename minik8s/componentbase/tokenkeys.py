@@ -23,7 +23,7 @@ class Keys:
     def __bool__(self) -> bool:
         return bool(self._files)
 
-    def by_id(self) -> "dict[str, Key]":
+    def by_id(self) -> dict[str, Key]:
         if self._keys is None:
             from minik8s.componentbase import tokenkey  # noqa: PLC0415
 
@@ -35,7 +35,7 @@ class Keys:
                     self._keys[key.id] = key
         return self._keys
 
-    def signing(self) -> "Key | None":
+    def signing(self) -> Key | None:
         return next((key for key in self.by_id().values() if key.private is not None), None)
 
     def claims(self, token: str) -> Claims | None:

@@ -4,7 +4,7 @@ import asyncio
 import functools
 import re
 from collections.abc import Awaitable, Callable, Coroutine, Hashable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from minik8s.api import hollow
 from minik8s.apimachinery import meta, resources, selectors
@@ -21,7 +21,6 @@ from minik8s.util.errors import error_text
 if TYPE_CHECKING:
     from minik8s.kubeclient.discovery import ApiResource
 
-_T = TypeVar("_T")
 
 _LOG_LINES = 10
 _LOG_LINE_LENGTH = 300
@@ -95,7 +94,7 @@ class Reader:
         """Send no request to a node's kubelet, which is known not to answer."""
         self._silent[node] = why
 
-    async def once(self, key: Hashable, read: Callable[[], Awaitable[_T]]) -> _T:
+    async def once[T](self, key: Hashable, read: Callable[[], Awaitable[T]]) -> T:
         """Return the result of ``read``, which is called only for the first use of ``key``."""
         if key not in self._results:
             async with self._locks.setdefault(key, asyncio.Lock()):
@@ -184,7 +183,7 @@ class Reader:
         try:
             async with self._slots:
                 response = await self.client.request("GET", f"{path}/metrics/cadvisor", timeout=_NODE_TIMEOUT)
-        except (ApiError, TransportError):
+        except ApiError, TransportError:
             return None
         counters: dict[tuple[str, ...], dict[str, float]] = {}
         for name, text, value in _COUNTER.findall(response.content.decode(errors="replace")):
@@ -213,7 +212,7 @@ class Reader:
         """Return the plural of each kind that can be listed, and whether it is namespaced, by apiVersion and kind."""
         return {(r.api_version, r.kind): (r.plural, r.namespaced) for r in await self.served() if "list" in r.verbs}
 
-    async def served(self) -> "list[ApiResource]":
+    async def served(self) -> list[ApiResource]:
         """Return the resources that the server serves, each in its preferred version."""
         resources = await self.once(
             "served", lambda: self._attempt("the list of kinds", discovery.preferred(self.client))
@@ -271,7 +270,7 @@ class Reader:
             return reasons.get(error.code, error.message.strip())
         except TransportError:
             return self._silent.setdefault(node, f"the kubelet of {node} does not answer")
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return "the kubelet does not report sockets"
         if pod["spec"].get("runtimeClassName") and not sockets.listening:
             return "a runtime class may have a network stack of its own"
@@ -304,7 +303,7 @@ class Reader:
         group = api_version.rpartition("/")[0]
         return next(((r.plural, r.namespaced) for r in await self.served() if (r.kind, r.group) == (kind, group)), None)
 
-    async def _attempt(self, what: str, read: Coroutine[Any, Any, _T], ref: Ref | None = None) -> _T | None:
+    async def _attempt[T](self, what: str, read: Coroutine[Any, Any, T], ref: Ref | None = None) -> T | None:
         """Await a read. On failure, record ``what`` as unread, or ``ref`` as missing after a 404, and return None."""
         try:
             async with self._slots:

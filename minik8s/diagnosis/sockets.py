@@ -36,7 +36,7 @@ class Sockets(NamedTuple):
     connecting: tuple[Socket, ...] = ()
 
     @classmethod
-    def from_json(cls, data: Object) -> "Sockets":
+    def from_json(cls, data: Object) -> Sockets:
         """Read the kubelet's answer. Raises KeyError, TypeError or ValueError if it is something else."""
 
         def read(entries: Iterable[Object]) -> tuple[Socket, ...]:

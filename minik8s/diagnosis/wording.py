@@ -100,7 +100,7 @@ def _lookup(name: str, values: Mapping[str, Any]) -> Any:
     """Return the value of a template's field, or None if it is missing, False or empty."""
     try:
         value, _ = _FORMATTER.get_field(name, (), values)
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         return None
     return None if value is False or value in ("", (), [], {}, set()) else value
 

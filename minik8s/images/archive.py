@@ -280,7 +280,7 @@ class Archive:
         try:
             entries = gostructs.loads(data, [gostructs.fields("Config", "Layers", "RepoTags")])
             parts = [(entry["Config"], list(entry["Layers"]), tuple(entry.get("RepoTags") or ())) for entry in entries]
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             raise InvalidImage("its manifest.json has another shape than Docker's") from None
         for config, layers, names in parts:
             if not all(isinstance(text, str) for text in (config, *layers, *names)):

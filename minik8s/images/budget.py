@@ -19,7 +19,7 @@ class Budget:
         self._advice = f": free some space on the disk of {directory}" if directory else ""
 
     @classmethod
-    def of_disk(cls, directory: str, reserve: int) -> "Budget":
+    def of_disk(cls, directory: str, reserve: int) -> Budget:
         disk = os.statvfs(directory)
         return cls(max(0, disk.f_bavail * disk.f_frsize - reserve), directory)
 

@@ -61,7 +61,7 @@ def needs_migration() -> bool:
         if cache != layer_directory():
             return bool(entries)
         return any((entry / layout.LAYER_LINK).exists() and not (entry / layout.CANARY).exists() for entry in entries)
-    except (OSError, CacheError):  # a pull gives the reason
+    except OSError, CacheError:  # a pull gives the reason
         return False
 
 
@@ -85,6 +85,6 @@ def usable() -> Path | None:
     try:
         if directory := layer_directory():
             create(directory)
-    except (OSError, CacheError):
+    except OSError, CacheError:
         return None
     return directory

@@ -202,7 +202,7 @@ class Lister(Generic[ObjectT]):
         """Return the number of objects: all, or those that ``by_index(name, value)`` returns."""
         return len(self._indexes[name][1].get(value, ()) if name else self._objects)
 
-    def list(self, namespace: str | None = None) -> "builtins.list[ObjectT]":
+    def list(self, namespace: str | None = None) -> builtins.list[ObjectT]:
         """Return all objects, or those of one namespace."""
         if namespace is None:
             return list(self._objects.values())
@@ -212,7 +212,7 @@ class Lister(Generic[ObjectT]):
         """Iterate over the keys of all objects."""
         return iter(self._objects)
 
-    def by_index(self, name: str, value: str) -> "builtins.list[ObjectT]":
+    def by_index(self, name: str, value: str) -> builtins.list[ObjectT]:
         """Return the objects that have ``value`` in the index ``name``."""
         return [self._objects[key] for key in self._indexes[name][1].get(value, ())]
 

@@ -124,13 +124,13 @@ class Client:
         """The factory of TLS contexts for HTTP/1.1 connections to the server; None for plain HTTP."""
         return self.config.tls()
 
-    def with_own_pool(self) -> "Client":
+    def with_own_pool(self) -> Client:
         """Return a client like this one whose requests never wait behind this one's. Close it separately."""
         other = copy.copy(self)
         other._http = self._new_transport()  # noqa: SLF001
         return other
 
-    def impersonating(self, user: str, groups: tuple[str, ...] = (), *, timeout: float = 30.0) -> "Client":
+    def impersonating(self, user: str, groups: tuple[str, ...] = (), *, timeout: float = 30.0) -> Client:
         """Return a client that acts as another user on this one's connections. Do not close it."""
         other = copy.copy(self)
         other.config = self.config._replace(as_user=user, as_groups=groups)
@@ -138,7 +138,7 @@ class Client:
         other._timeout = timeout  # noqa: SLF001
         return other
 
-    async def __aenter__(self) -> "Client":
+    async def __aenter__(self) -> Client:
         return self
 
     async def __aexit__(self, *exc: object) -> None:
@@ -148,7 +148,7 @@ class Client:
         """Close the connections."""
         await self._http.close()
 
-    def resource(self, api_version: str, plural: str, *, metadata_only: bool = False) -> "ResourceClient[ObjectT]":
+    def resource(self, api_version: str, plural: str, *, metadata_only: bool = False) -> ResourceClient[ObjectT]:
         """Return a client for one resource. With ``metadata_only``, reads return PartialObjectMetadata."""
         return ResourceClient(self, api_version, plural, metadata_only=metadata_only)
 

@@ -7,16 +7,13 @@ afterwards, never by two workers at once. Failed keys return with exponential ba
 import asyncio
 from collections import deque
 from collections.abc import Hashable
-from typing import Generic, TypeVar
 
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.util.backoff import Backoff
 from minik8s.util.world import current_world
 
-K = TypeVar("K", bound=Hashable)
 
-
-class WorkQueue(Generic[K]):
+class WorkQueue[K: Hashable]:
     """A deduplicating work queue for one event loop.
 
     ``base_delay`` and ``max_delay`` bound each key's back-off, in seconds.

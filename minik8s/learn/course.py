@@ -118,7 +118,7 @@ class Course:
         with flock(self._state / "course.lock", lambda: self.progress.note("waiting for another mk8s learn to finish")):
             yield
 
-    def scratch(self) -> "Course":
+    def scratch(self) -> Course:
         """Return a second course with the same exercises, whose files and cluster are disposable."""
         scratch = Course(self._state / ".scratch", provider=self._chosen_provider())
         scratch.exercises = self.exercises
@@ -259,14 +259,14 @@ class Course:
     def _is_native(self) -> bool:
         return self.runs_natively and self._chosen_provider() != "compose"
 
-    def lab(self) -> "Lab":
+    def lab(self) -> Lab:
         """Connect to the running cluster."""
         from minik8s.learn.lab import Lab  # noqa: PLC0415 - slow, and the list and the hints do not need it
 
         return Lab(self.home, self.environment)
 
     @contextlib.contextmanager
-    def fresh_lab(self) -> Iterator["Lab"]:
+    def fresh_lab(self) -> Iterator[Lab]:
         """Yield the cluster, healthy and empty. If the user interrupts, it is removed."""
         try:
             if not self._reuse_cluster():

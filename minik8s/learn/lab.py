@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from minik8s.api.pod import is_active
 from minik8s.apimachinery import meta
@@ -27,8 +27,6 @@ from minik8s.testing.background import BackgroundLoop
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.objects import Objects
 from minik8s.util.host import programs
-
-_T = TypeVar("_T")
 
 #: The image of the course's application, without its tag. A misspelt tag is looked for on the node, and not online.
 IMAGE = "localhost/course-web"
@@ -75,7 +73,7 @@ class Lab(Cluster):
         self.objects = Objects(self.client, variables["KUBECACHEDIR"])
         self._background = BackgroundLoop()
 
-    def __enter__(self) -> "Lab":
+    def __enter__(self) -> Lab:
         return self
 
     @property
@@ -122,7 +120,7 @@ class Lab(Cluster):
         if not condition:
             raise Unmet(seen)
 
-    def until(self, attempt: Callable[[], _T]) -> _T:
+    def until[T](self, attempt: Callable[[], T]) -> T:
         """Repeat ``attempt`` until its expectations hold, and return its result; or else fail the goal."""
         began = time.monotonic()
         changed = began
@@ -137,7 +135,7 @@ class Lab(Cluster):
                 seen = str(unmet)
             except ApiError as error:
                 seen = f"The API server answered: {error.message}"
-            except (TransportError, TimeoutError):
+            except TransportError, TimeoutError:
                 seen = "The API server does not answer."
             if seen not in observations:
                 observations.add(seen)
@@ -205,7 +203,7 @@ class Lab(Cluster):
         """Return a value that changes when somebody writes an object, or pauses or resumes a component."""
         try:
             lines = self.read("/metrics").splitlines()
-        except (ApiError, TransportError, TimeoutError):
+        except ApiError, TransportError, TimeoutError:
             lines = []
         return faults.paused(self.home) + [
             line for line in lines if _WRITE_COUNTER.match(line) and not _ROUTINE.search(line)
@@ -248,7 +246,7 @@ class Lab(Cluster):
                 async for channel, data in channels.received():
                     received[channel] = received.get(channel, b"") + data
             outcome = parse_outcome(received[streams.OUTCOME])
-        except (CliError, TimeoutError):
+        except CliError, TimeoutError:
             raise Unmet(f"The pod {pod} does not run the check's command.") from None
         has_run = outcome.get("status") == "Success" or outcome.get("reason") == "NonZeroExitCode"
         self.expect(has_run, f"The pod {pod} does not run the check's command: {outcome.get('message')}")

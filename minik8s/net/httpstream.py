@@ -83,7 +83,7 @@ class StreamedResponse:
         #: Whether to leave the connection open after the body. A caller that sets this must close it.
         self.keep = False
 
-    async def body(self) -> AsyncGenerator[bytes, None]:
+    async def body(self) -> AsyncGenerator[bytes]:
         """Yield the body in pieces, then close the connection unless ``keep`` is set.
 
         Raises ``HttpError`` if the body is truncated.
@@ -179,7 +179,7 @@ async def connect(location: Location) -> Connection:
         if error.reason == "WRONG_VERSION_NUMBER":
             raise HttpError("http: server gave HTTP response to HTTPS client") from None
         raise HttpError(f"tls: {error.reason or error}") from None
-    except (socket.gaierror, ValueError):  # an unknown or invalid host name
+    except socket.gaierror, ValueError:  # an unknown or invalid host name
         raise HttpError(f"dial tcp: lookup {location.host}: no such host") from None
     except OSError as error:
         raise HttpError(f"{dial}: connect: {socketerror.reason(error)}") from None

@@ -37,7 +37,7 @@ def guard_requests(sock: Any) -> None:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _dead_seconds() * 1000)
 
 
-def guard_stream(reader: "asyncio.StreamReader", writer: "asyncio.StreamWriter") -> None:
+def guard_stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Like :func:`guard_requests`, for a peer that may stop reading for any time, as a container's command may.
 
     ``TCP_USER_TIMEOUT`` would end such a connection although its peer is alive, so a timer looks at it instead.

@@ -83,7 +83,7 @@ class WebSocket:
         self._buffer += data
         return bool(data)
 
-    def _pop_frame(self, size: int) -> "Frame":
+    def _pop_frame(self, size: int) -> Frame:
         """Have wsproto validate and decode the frame that is the buffer's first ``size`` bytes."""
         from wsproto.frame_protocol import ParseFailed  # noqa: PLC0415
 
@@ -94,7 +94,7 @@ class WebSocket:
         except ParseFailed as error:
             raise WebSocketError(str(error)) from None
 
-    async def _receive(self, frame: "Frame") -> bytes | None:
+    async def _receive(self, frame: Frame) -> bytes | None:
         """Answer a ping, or add a fragment to its message. Return the message if it is complete."""
         assert not isinstance(frame.payload, tuple)
         payload = frame.payload.encode() if isinstance(frame.payload, str) else frame.payload

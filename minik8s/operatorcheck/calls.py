@@ -89,7 +89,7 @@ class Call:
     def is_write(self) -> bool:
         return self.verb in _WRITES and not (self.is_bookkeeping or self.is_stream or "dryRun" in self.query)
 
-    def with_query(self, *, path: str = "", **changes: str) -> "Call":
+    def with_query(self, *, path: str = "", **changes: str) -> Call:
         """Return a copy with these query parameters set, or removed if they are empty."""
         query = {key: value for key, value in {**self.query, **changes}.items() if value}
         return Call(self.method, f"{path or self.path}?{urlencode(query)}", self.headers, self.body, self.user)
@@ -119,10 +119,10 @@ class Reply:
     status: int
     headers: tuple[tuple[str, str], ...] = _JSON
     body: bytes = b""
-    stream: AsyncGenerator[bytes, None] | None = None
+    stream: AsyncGenerator[bytes] | None = None
 
     @classmethod
-    def failure(cls, code: int, reason: str, message: str) -> "Reply":
+    def failure(cls, code: int, reason: str, message: str) -> Reply:
         return cls(code, body=orjson.dumps(StatusError(code, reason, message).status()))
 
     def json(self) -> Object:

@@ -29,7 +29,7 @@ class Ref(NamedTuple):
     name: str
 
     @classmethod
-    def from_object(cls, obj: Object) -> "Ref":
+    def from_object(cls, obj: Object) -> Ref:
         return cls(obj["apiVersion"].rpartition("/")[0], obj["kind"], meta.namespace(obj), meta.name(obj))
 
     def __str__(self) -> str:

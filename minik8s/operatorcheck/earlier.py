@@ -54,5 +54,5 @@ def read_report(path: str) -> EarlierReport:
         if not all(isinstance(status, str) for status in points.values()):
             raise ValueError(path)
         return EarlierReport(list(report["steps"]), points)
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         raise CheckError(f"{path} is not a report that --json has written") from None

@@ -52,7 +52,7 @@ class Edit(NamedTuple):
         """Whether a user may expect to undo it. A volume cannot shrink."""
         return self.sort != "resize" or self.path[-1] in ("cpu", "memory")
 
-    def inverse(self) -> "Edit":
+    def inverse(self) -> Edit:
         return self._replace(old=self.new, new=self.old)
 
     def patch(self) -> Object | list[Object]:

@@ -89,7 +89,7 @@ class EditSearch:
             if attempt.lag:
                 self._lags.append(attempt.lag)
 
-    async def _confirm(self, attempt: "_Attempt") -> None:
+    async def _confirm(self, attempt: _Attempt) -> None:
         assert attempt.lag
         again = _Attempt(attempt.target, attempt.edit)
         await self._pool.run(partial(self._run, self._create, again))
@@ -99,7 +99,7 @@ class EditSearch:
         if attempt.lag and is_doubtful:
             attempt.lag = attempt.lag._replace(is_doubtful=True)
 
-    async def _create(self, attempt: "_Attempt", trial: Trial, *, undo: bool = False) -> None:
+    async def _create(self, attempt: _Attempt, trial: Trial, *, undo: bool = False) -> None:
         """Create the samples with the edit made, and then undo it."""
         changes = [
             replace(change, body=attempt.edit.applied_to(change.body)) if change.target == attempt.target else change
@@ -119,7 +119,7 @@ class EditSearch:
             with contextlib.suppress(StepRefused):  # the other direction may be allowed
                 await self._follow(trial, attempt, is_undo=True)
 
-    async def _change(self, attempt: "_Attempt", trial: Trial) -> None:
+    async def _change(self, attempt: _Attempt, trial: Trial) -> None:
         """Create the samples as they are, and then make the edit."""
         await trial.take(self._plan.steps[0].changes)
         await trial.await_state(_CREATE_STEP)
@@ -129,7 +129,7 @@ class EditSearch:
         if is_custom(sample.group) and not has_effect and attempt.edit.sort != "remove":
             self._without_effect.append((sample, attempt.edit))
 
-    async def _follow(self, trial: Trial, attempt: "_Attempt", *, is_undo: bool) -> None:
+    async def _follow(self, trial: Trial, attempt: _Attempt, *, is_undo: bool) -> None:
         """Make or undo the edit, and wait until the operator has followed it, or will not."""
 
         def has_followed(checkpoint: Checkpoint) -> bool:
@@ -158,7 +158,7 @@ class EditSearch:
         if found and (self._complains(attempt, checkpoint) or await trial.lacked_network()):
             attempt.lag = found._replace(is_doubtful=True)
 
-    async def _needs_explicit_false(self, trial: Trial, attempt: "_Attempt", found: Lag) -> bool:
+    async def _needs_explicit_false(self, trial: Trial, attempt: _Attempt, found: Lag) -> bool:
         """Return whether ``false`` switches off what the removal of ``true`` has left. Absent then means "as it is"."""
         if not (found.is_undo and attempt.edit.old is None and attempt.edit.new is True):
             return False
@@ -169,9 +169,7 @@ class EditSearch:
         await trial.take([Change("update", attempt.target, candidates=[attempt.edit._replace(new=False)])])
         return is_off(await trial.rest(self._quiet, is_off))
 
-    async def _run(
-        self, work: Callable[["_Attempt", Trial], Awaitable[None]], attempt: "_Attempt", bed: Testbed
-    ) -> None:
+    async def _run(self, work: Callable[[_Attempt, Trial], Awaitable[None]], attempt: _Attempt, bed: Testbed) -> None:
         """Do some work once the operator has started, and record whether it panicked or kept exiting."""
         trial = Trial(bed, self._expectation)
         failures = []
@@ -189,11 +187,11 @@ class EditSearch:
     def _differences(self, checkpoint: Checkpoint) -> list[Difference]:
         return self._expectation.baseline.differences(_CREATE_STEP, checkpoint)
 
-    def _lag(self, attempt: "_Attempt", changed: Sequence[Difference], *, is_undo: bool) -> Lag | None:
+    def _lag(self, attempt: _Attempt, changed: Sequence[Difference], *, is_undo: bool) -> Lag | None:
         samples = self._is_healthy
         return transitions.lag(attempt.sample, attempt.edit, attempt.created, changed, samples, is_undo=is_undo)
 
-    def _complains(self, attempt: "_Attempt", checkpoint: Checkpoint) -> bool:
+    def _complains(self, attempt: _Attempt, checkpoint: Checkpoint) -> bool:
         version = checkpoint.objects.get(attempt.sample)
         return version is None or (self._is_healthy[attempt.sample] and bool(complaint(version.obj)))
 

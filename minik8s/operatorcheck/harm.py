@@ -83,12 +83,12 @@ class Symptom(NamedTuple):
     all: frozenset[str]
 
     @classmethod
-    def of(cls, differences: Collection[Difference], samples: Collection[str]) -> "Symptom":
+    def of(cls, differences: Collection[Difference], samples: Collection[str]) -> Symptom:
         worst = min(map(severity, differences))
         harms = frozenset(identity(each, samples) for each in differences if severity(each) == worst)
         return cls(worst, harms, frozenset(identity(each, samples) for each in differences))
 
-    def resembles(self, other: "Symptom") -> bool:
+    def resembles(self, other: Symptom) -> bool:
         return not self.harms.isdisjoint(other.harms)
 
 

@@ -211,7 +211,7 @@ class Injector:
             self.trace.created.setdefault(ref, len(self.trace.steps) - 1)
         return True
 
-    async def _watch(self, call: Call, stream: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+    async def _watch(self, call: Call, stream: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
         """Relay a watch's events. At the fault point, hold the rest back until released, and then expire the watch."""
         key = (call.group, call.plural, call.namespace)
         self.watches[key] += 1

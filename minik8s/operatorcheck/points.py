@@ -5,12 +5,11 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from dataclasses import dataclass, field
 from random import Random
-from typing import Literal, NamedTuple, TypeVar, cast
+from typing import Literal, NamedTuple, cast
 
 from minik8s.operatorcheck.baseline import Names
 from minik8s.operatorcheck.checkpoint import Ref
 
-_T = TypeVar("_T")
 Fault = Literal[
     "crash", "lost-reply", "error-500", "error-503", "stale", "unseen", "unseen-until-next", "unseen-until-restart"
 ]
@@ -104,7 +103,7 @@ class Point(NamedTuple):
         return self.step + 1 if self.fault == "unseen-until-next" else max(self.step, self.restart)
 
     @classmethod
-    def parse(cls, text: str) -> "Point":
+    def parse(cls, text: str) -> Point:
         """Return the point with this ``id``. Raises ValueError."""
         match = _POINT_ID.fullmatch(text)
         if not match or match["fault"] not in CLASSES:
@@ -290,7 +289,7 @@ def _likeness(point: Point) -> Hashable:
     return "error" if point.fault in ERROR_CODES else point.fault, point.action and point.action[:2]
 
 
-def in_turns(items: Sequence[_T], key: Callable[[_T], Hashable]) -> list[_T]:
+def in_turns[T](items: Sequence[T], key: Callable[[T], Hashable]) -> list[T]:
     """Reorder the items so that the first with each key comes before any second one, and so on."""
     counts: Counter[Hashable] = Counter()
     turns = []

@@ -82,7 +82,7 @@ class Proxy:
             task.add_done_callback(self._requests.discard)
             try:
                 await self._serve(scope, receive, send, handler)
-            except (OSError, ValueError, HttpError, asyncio.CancelledError):
+            except OSError, ValueError, HttpError, asyncio.CancelledError:
                 client.transport.close()  # either side has gone; the operator sees a broken connection
 
         self._listener = listener
@@ -127,7 +127,7 @@ class Proxy:
         with _cancelled_on_disconnect(receive) if call.is_stream else contextlib.nullcontext():
             await _send_reply(await handler(call, upstream.forward), send)
 
-    def _upstream(self, subject: tuple[str, ...]) -> "_Upstream":
+    def _upstream(self, subject: tuple[str, ...]) -> _Upstream:
         if subject not in self._upstreams:
             tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             tls.load_verify_locations(self.authority)

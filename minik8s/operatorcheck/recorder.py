@@ -142,7 +142,7 @@ class Recorder:
             listener(ref, old, new)
 
 
-async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
     """Yield the complete lines of a byte stream, whose chunks may end in the middle of one."""
     partial_line = b""
     async for chunk in chunks:

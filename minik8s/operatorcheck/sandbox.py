@@ -189,7 +189,7 @@ class _Helper:
             return None
         try:
             os.killpg(self._process.pid, signal.SIGKILL)
-        except (ProcessLookupError, PermissionError):  # macOS refuses to signal a group of zombies
+        except ProcessLookupError, PermissionError:  # macOS refuses to signal a group of zombies
             if self._process.poll() is None:
                 raise
         code = self._process.wait()

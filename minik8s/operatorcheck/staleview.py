@@ -45,9 +45,7 @@ async def read(call: Call, revision: int, forward: Forward) -> Reply:
     return Reply(200, body=orjson.dumps(objects[0]))
 
 
-async def _after_initial_events(
-    objects: list[Object], stream: AsyncGenerator[bytes, None]
-) -> AsyncGenerator[bytes, None]:
+async def _after_initial_events(objects: list[Object], stream: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
     async with contextlib.aclosing(stream):
         for obj in objects:
             yield orjson.dumps({"type": "ADDED", "object": obj}) + b"\n"

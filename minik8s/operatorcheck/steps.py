@@ -41,7 +41,7 @@ class Target(NamedTuple):
     api_version: str = ""
 
     @classmethod
-    def from_object(cls, obj: Object) -> "Target":
+    def from_object(cls, obj: Object) -> Target:
         return cls(obj["kind"], meta.name(obj), meta.namespace(obj), obj["apiVersion"])
 
     def __str__(self) -> str:
@@ -60,7 +60,7 @@ class Change:
     target: Target
     body: Object = field(default_factory=dict)
     candidates: Sequence[Edit] = ()
-    undoes: "Change | None" = None
+    undoes: Change | None = None
     edit: Edit | None = None
     is_decided: bool = False
     has_had_effect: bool = False

@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import cache, partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import temporary
@@ -30,7 +30,6 @@ _HOLLOW_NODES = 3
 _RESTORES = 20
 #: How many taken ports an operator may choose for its webhook's URL before a run is given up.
 _PORT_CHOICES = 10
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True)
@@ -199,7 +198,7 @@ class Pool:
             self._idle.append(testbed)
             self._slots.release()
 
-    async def run(self, work: Callable[[Testbed], Awaitable[_T]]) -> _T:
+    async def run[T](self, work: Callable[[Testbed], Awaitable[T]]) -> T:
         """Do a run on a testbed. Repeat it if the operator chose a random port, and this machine had it in use."""
         taken: set[int] = set()
         while True:
@@ -255,7 +254,7 @@ class Pool:
             self._warn(f"cleaning up failed: {error}")
 
 
-async def _run_uninterrupted(work: Callable[[], _T]) -> _T:
+async def _run_uninterrupted[T](work: Callable[[], T]) -> T:
     """Run blocking work in a thread. A cancellation waits for it, so that what it makes can be removed."""
     future = asyncio.ensure_future(asyncio.to_thread(work))
     try:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from minik8s.api import hollow
 from minik8s.kubeclient import ApiError, Client, TransportError
@@ -11,12 +11,11 @@ from minik8s.util.backoff import Backoff
 from minik8s.util.errors import error_text
 from minik8s.util.world import current_world
 
-_T = TypeVar("_T")
 _RETRY = Backoff(0.1, cap=2.0, jitter=0.2)
 _CONCURRENCY = 16
 
 
-async def retried(call: Callable[[], Awaitable[_T]], timeout: float, *, ignore: tuple[int, ...] = ()) -> _T | None:
+async def retried[T](call: Callable[[], Awaitable[T]], timeout: float, *, ignore: tuple[int, ...] = ()) -> T | None:
     """Make a call, and repeat it after a lost connection, a 429 or a 5xx, for up to ``timeout`` seconds.
 
     Raises ScenarioError after that. A status code in ``ignore`` gives None, and any other error raises ApiError.
@@ -36,7 +35,7 @@ async def retried(call: Callable[[], Awaitable[_T]], timeout: float, *, ignore: 
         await asyncio.sleep(next(delays))
 
 
-async def for_each(items: Iterable[_T], call: Callable[[_T], Awaitable[object]], rate: float | None = None) -> None:
+async def for_each[T](items: Iterable[T], call: Callable[[T], Awaitable[object]], rate: float | None = None) -> None:
     """Call ``call(item)`` for a few items at a time, at most ``rate`` a second. The first error ends all calls."""
     queue = enumerate(items)
     began = current_world().monotonic()

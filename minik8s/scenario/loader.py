@@ -3,7 +3,7 @@
 import difflib
 import os
 import sys
-from typing import Any, TypeVar, get_args
+from typing import Any, get_args
 
 from pydantic import BaseModel, ValidationError
 
@@ -12,7 +12,6 @@ from minik8s.scenario.model import Scenario
 from minik8s.util.formats import reader
 
 _MAX_ERRORS = 20
-_Model = TypeVar("_Model", bound=BaseModel)
 
 
 def load(path: str | os.PathLike[str]) -> Scenario:
@@ -34,7 +33,7 @@ def load(path: str | os.PathLike[str]) -> Scenario:
     return validated(Scenario, documents[0], name)
 
 
-def validated(model: type[_Model], document: reader.Document, name: str) -> _Model:
+def validated[Model: BaseModel](model: type[Model], document: reader.Document, name: str) -> Model:
     """Return a document of the file ``name`` as a ``model``. Raises ScenarioError, which lists all errors."""
     for line, key, by_merge in document.duplicates:
         if not by_merge:

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property, partial
 from pathlib import Path
 from random import Random
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.warnings import print_warnings
@@ -28,7 +28,6 @@ from minik8s.testing.cluster import Cluster, Names
 from minik8s.testing.objects import NotInTime, Objects
 from minik8s.testing.report import FailureReporter
 
-_T = TypeVar("_T")
 #: ``wait_until`` polls at first this often, in seconds, and later after this fraction of the time that it has waited.
 _POLL_SECONDS = 0.02
 _POLL_FRACTION = 0.01
@@ -70,7 +69,7 @@ class SimulatedCluster(Cluster):
 
     # -- time --
 
-    def run(self, work: Coroutine[Any, Any, _T]) -> _T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine in virtual time and return its result. It may use ``client``, and start tasks that go on."""
         __tracebackhide__ = True
         return self._background.run(work)
@@ -180,10 +179,10 @@ class SimulatedCluster(Cluster):
         finally:
             self.run(injected.__aexit__(None, None, None))
 
-    def _call(self, action: Callable[[], _T]) -> _T:
+    def _call[T](self, action: Callable[[], T]) -> T:
         """Call a function inside the simulation, and return its result."""
 
-        async def call() -> _T:
+        async def call() -> T:
             return action()
 
         return self.run(call())
@@ -259,7 +258,7 @@ class _SimulationDriver:
     def __init__(self, simulation: Simulation) -> None:
         self.simulation = simulation
 
-    def run(self, work: Coroutine[Any, Any, _T]) -> _T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         __tracebackhide__ = True
         try:
             result = self.simulation.run(work)

@@ -11,9 +11,7 @@ import sys
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import Context, ContextVar, copy_context
-from typing import Any, TypeVar
-
-_T = TypeVar("_T")
+from typing import Any
 
 #: The simulated process that the running code belongs to. Tasks and timers inherit it.
 OWNER: ContextVar[Any] = ContextVar("simulated process", default=None)
@@ -111,7 +109,7 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
         heapq.heappush(self._timers, (when, next(self._sequence), handle))
         return handle
 
-    def create_future(self) -> "asyncio.Future[Any]":
+    def create_future(self) -> asyncio.Future[Any]:
         """Return a future of this loop."""
         return asyncio.Future(loop=self)
 
@@ -145,7 +143,7 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
 
     # -- running --
 
-    def run(self, work: Coroutine[Any, Any, _T], context: Context) -> _T:
+    def run[T](self, work: Coroutine[Any, Any, T], context: Context) -> T:
         """Run the loop until a coroutine has finished, and return its result. Raises what was passed to ``fail``.
 
         Unlike asyncio's loops, this one may be run from a coroutine of another loop, which it blocks.
@@ -179,7 +177,7 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
         self._failure = None
         if failure is not None:
             raise failure
-        result: _T = task.result()
+        result: T = task.result()
         return result
 
     def fail(self, failure: BaseException) -> None:
@@ -191,7 +189,7 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
         """Forget a failure that ``run`` has not raised yet."""
         self._failure = None
 
-    def _stop(self, task: "asyncio.Future[Any]") -> None:
+    def _stop(self, task: asyncio.Future[Any]) -> None:
         self._stopping = True
 
     def _run_callbacks(self) -> None:

@@ -36,13 +36,13 @@ class Host(Protocol):
     name: str
     address: str
     alive: bool
-    sockets: "dict[Socket | Listener, None]"
+    sockets: dict[Socket | Listener, None]
 
 
 class Listener:
     """A bound port. It stands for both the socket and the ``asyncio.Server`` that accepts on it."""
 
-    def __init__(self, network: "Network", host: Host, port: int) -> None:
+    def __init__(self, network: Network, host: Host, port: int) -> None:
         self._network = network
         self.host = host
         self._address = (host.address, port)
@@ -50,7 +50,7 @@ class Listener:
         self.sockets = [self]
         host.sockets[self] = None
 
-    def accept(self, protocol: Callable[[], Any]) -> "Listener":
+    def accept(self, protocol: Callable[[], Any]) -> Listener:
         """Start accepting connections. Each gets a new ``protocol()``, which runs in the caller's context."""
         self.accepting = protocol, copy_context()
         return self
@@ -77,9 +77,9 @@ class Listener:
 class Socket(asyncio.Transport):
     """One end of a connection. ``tap``, if set, is called with everything that this end writes."""
 
-    peer: "Socket"
+    peer: Socket
 
-    def __init__(self, network: "Network", host: Host, context: Context, random: Random, ends: list[Address]) -> None:
+    def __init__(self, network: Network, host: Host, context: Context, random: Random, ends: list[Address]) -> None:
         local, remote = ends
         super().__init__({"sockname": local, "peername": remote})
         self.host = host

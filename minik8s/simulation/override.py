@@ -12,10 +12,10 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(scope="session")
-def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, Any]], SimulatedCluster]]":
+def _clusters(request: pytest.FixtureRequest) -> Iterator[Callable[[dict[str, Any]], SimulatedCluster]]:
     started: dict[str, SimulatedCluster] = {}
 
-    def get(shape: dict[str, Any]) -> "SimulatedCluster":
+    def get(shape: dict[str, Any]) -> SimulatedCluster:
         if shape.get("config"):
             pytest.skip("a simulated cluster takes no configuration file")
         arguments: dict[str, Any] = {name: shape[name] for name in ("etcd", "apiservers") if name in shape}

@@ -46,7 +46,7 @@ class Loop(VirtualTimeLoop):
         listener: Listener = options.get("sock") or current().bind(host, port)
         return listener.accept(protocol_factory)
 
-    def run_in_executor(self, executor: Any, func: Any, *args: Any) -> "asyncio.Future[Any]":  # type: ignore[override]
+    def run_in_executor(self, executor: Any, func: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
         """Run a function on the loop itself, after the seeded delay that a thread would have taken."""
         future = self.create_future()
 
@@ -87,7 +87,7 @@ class _Listeners:
 class StoreEnvironment(environment.Environment):
     """A process's clock and random numbers, for the store's code, which cannot import :class:`World`."""
 
-    def __init__(self, process: "Process") -> None:
+    def __init__(self, process: Process) -> None:
         self._process = process
         self.random = process.random
 

@@ -13,7 +13,7 @@ from contextvars import Context
 from datetime import UTC, datetime
 from pathlib import Path
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 import fastapi.dependencies.models
 
@@ -37,8 +37,6 @@ from minik8s.simulation.supervisor import Component
 from minik8s.simulation.traffic import Request, Traffic
 from minik8s.util import wait
 from minik8s.util.formats.printable import printable
-
-_T = TypeVar("_T")
 
 DEFAULT_START = datetime(2030, 1, 1, tzinfo=UTC)
 #: The virtual seconds that a cluster has to start, and to settle.
@@ -135,7 +133,7 @@ class Simulation:
 
     # -- running --
 
-    def run(self, work: Coroutine[Any, Any, _T]) -> _T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run the cluster until a coroutine has finished, and return its result. The coroutine may use ``client``.
 
         Raises Violation as soon as an invariant is broken.
@@ -223,7 +221,7 @@ class Simulation:
     def _observe(self, check: Coroutine[Any, Any, None]) -> None:
         """Run a check in the observer's process, and stop the simulation if it raises."""
 
-        def ended(task: "asyncio.Task[None]") -> None:
+        def ended(task: asyncio.Task[None]) -> None:
             if not task.cancelled() and (error := task.exception()) is not None and not self._closing:
                 self.loop.fail(error)
 
@@ -314,7 +312,7 @@ class Simulation:
             self.loop.run(stop(), Context())
         self.loop.close()
 
-    def __enter__(self) -> "Simulation":
+    def __enter__(self) -> Simulation:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from minik8s.simulation.cluster import SimulatedCluster
 
 
-def start_cluster(config: pytest.Config, arguments: dict[str, Any], selection: list[str]) -> "SimulatedCluster":
+def start_cluster(config: pytest.Config, arguments: dict[str, Any], selection: list[str]) -> SimulatedCluster:
     """Start a cluster whose violations name the pytest command that runs ``selection`` with its seed."""
     if sys.platform == "win32":
         pytest.fail(USE_WSL, pytrace=False)

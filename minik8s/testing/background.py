@@ -4,12 +4,10 @@ import asyncio
 import concurrent.futures
 import threading
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from minik8s.cli.util.errors import CliError
 from minik8s.kubeclient.rest import ApiError
-
-T = TypeVar("T")
 
 #: Errors that a test can cause itself. Any other is a bug in minik8s and keeps its full traceback.
 EXPECTED = (AssertionError, ApiError, CliError, LookupError)
@@ -28,7 +26,7 @@ class BackgroundLoop:
         self._thread.start()
         self._spawned: set[concurrent.futures.Future[Any]] = set()
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine on the loop and return its result, cancelling it on interruption. Do not call from the loop's
         thread.
         """

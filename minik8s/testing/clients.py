@@ -22,7 +22,7 @@ def point_at(kubeconfig: str | None) -> None:
             vars(sys.modules[name])["KUBE_CONFIG_DEFAULT_LOCATION"] = kubeconfig or "~/.kube/config"
 
 
-def kubernetes(cluster: "Cluster") -> Any:
+def kubernetes(cluster: Cluster) -> Any:
     """Return a ``kubernetes.client.ApiClient`` for the cluster, to pass to ``CoreV1Api`` and similar classes."""
     from kubernetes import config  # noqa: PLC0415
 
@@ -30,21 +30,21 @@ def kubernetes(cluster: "Cluster") -> Any:
     return new(config_file=str(cluster.kubeconfig))
 
 
-def kr8s(cluster: "Cluster") -> Any:
+def kr8s(cluster: Cluster) -> Any:
     """Return a ``kr8s.Api`` for the cluster, for use as in ``kr8s.objects.Pod(..., api=kr8s_api)``."""
     import kr8s  # noqa: PLC0415
 
     return kr8s.api(kubeconfig=str(cluster.kubeconfig), namespace=cluster.namespace)
 
 
-def lightkube(cluster: "Cluster") -> Any:
+def lightkube(cluster: Cluster) -> Any:
     """Return a ``lightkube.Client`` for the cluster."""
     from lightkube import Client, KubeConfig  # noqa: PLC0415
 
     return Client(config=KubeConfig.from_file(str(cluster.kubeconfig)), namespace=cluster.namespace)
 
 
-def httpx(cluster: "Cluster") -> Any:
+def httpx(cluster: Cluster) -> Any:
     """Return an authenticated ``httpx.Client`` that takes API paths: ``httpx_client.get("/api/v1/nodes")``."""
     import httpx  # noqa: PLC0415
 

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.warnings import print_warnings
@@ -45,8 +45,8 @@ from minik8s.util import wait
 from minik8s.util.host import programs, system
 
 #: Aliases, because the method ``Cluster.list`` shadows the builtin.
-Names: TypeAlias = list[str]
-Found: TypeAlias = list[Object]
+type Names = list[str]
+type Found = list[Object]
 
 _NEEDS_LINUX = (
     "containers need Linux, so the default node would only pretend to run pods: for real ones pass "
@@ -61,7 +61,7 @@ class ExternalClusterError(ClusterError):
 class KubectlError(AssertionError):
     """kubectl exited with a non-zero code. The message includes its output."""
 
-    def __init__(self, arguments: tuple[str, ...], done: "subprocess.CompletedProcess[str]") -> None:
+    def __init__(self, arguments: tuple[str, ...], done: subprocess.CompletedProcess[str]) -> None:
         output = (done.stderr.strip() or done.stdout.strip())[-4000:]
         super().__init__(f"kubectl {' '.join(arguments)} ended with exit code {done.returncode}:\n{output}")
         self.returncode = done.returncode
@@ -149,7 +149,7 @@ class Cluster:
             if self._kept:
                 self._kept.end()
 
-    def __enter__(self) -> "Cluster":
+    def __enter__(self) -> Cluster:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -121,7 +121,7 @@ class RunEnvironment:
             add_finalizer(partial(enter, self._active))
 
     @contextlib.contextmanager
-    def providing(self, cluster: "Cluster") -> Iterator[None]:
+    def providing(self, cluster: Cluster) -> Iterator[None]:
         """Name the cluster for as long as its fixture lasts."""
         variables = {name: cluster.environment[name] for name in _NAMING}
         if cluster.own is None:  # a cluster that starts later must not be created in a simulation's directory

@@ -49,7 +49,7 @@ class FaultRun:
         """Return how many faults have struck. An API server that is down, or was restarted, has forgotten its own."""
         try:
             return self._cluster.faults.count_injected()
-        except (ApiError, TransportError):
+        except ApiError, TransportError:
             return 0
 
     def report(self, path: str) -> str:

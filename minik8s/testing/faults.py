@@ -46,7 +46,7 @@ class FaultRule:
         self._fired = self.fired
         self._call("DELETE", [f"/rules/{id}" for id in self._ids])
 
-    def __enter__(self) -> "FaultRule":
+    def __enter__(self) -> FaultRule:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -165,7 +165,7 @@ class Objects:
             raise NotInTime(await self._timeout_message(resource, reference, scope, wait, timeout)) from None
 
     async def _watch(
-        self, resource: ApiResource, name: str, namespace: str | None, wait: "_Wait", timeout: float
+        self, resource: ApiResource, name: str, namespace: str | None, wait: _Wait, timeout: float
     ) -> Object:
         """List and watch one object until the condition holds. Raises TimeoutError after ``timeout`` seconds."""
         client = resource.at(self.client)
@@ -185,7 +185,7 @@ class Objects:
         return wait.last
 
     async def _timeout_message(
-        self, resource: ApiResource, reference: str, namespace: str | None, wait: "_Wait", timeout: float
+        self, resource: ApiResource, reference: str, namespace: str | None, wait: _Wait, timeout: float
     ) -> str:
         """Explain a wait that timed out, with the object's diagnosis, last state and events."""
         place = f" in namespace {namespace}" if namespace else ""

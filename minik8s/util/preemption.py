@@ -8,9 +8,6 @@ changed, or while a module is being imported.
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from time import monotonic
-from typing import TypeVar
-
-_T = TypeVar("_T")
 
 _deadline = 0.0
 _suspend: Callable[[], None] | None = None
@@ -23,7 +20,7 @@ def checkpoint() -> None:
         suspend()
 
 
-def checkpointed(items: Iterable[_T]) -> Iterator[_T]:
+def checkpointed[T](items: Iterable[T]) -> Iterator[T]:
     """Yield the items, with a checkpoint before each."""
     for item in items:
         checkpoint()

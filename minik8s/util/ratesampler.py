@@ -3,15 +3,13 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from typing import Generic, TypeVar
 
-T = TypeVar("T")
 #: Bounds, in seconds, on the time between two samples: a shorter window is noisy, a longer one stale.
 MIN_INTERVAL = 1.0
 MAX_INTERVAL = 60.0
 
 
-class RateSampler(Generic[T]):
+class RateSampler[T]:
     """Samples counters through ``look`` when asked, so that the caller can compute a rate.
 
     ``await sampler()`` returns two samples, ``(previous, current)``. The first call waits ``MIN_INTERVAL`` seconds

@@ -8,20 +8,17 @@
 import asyncio
 import itertools
 from collections.abc import Awaitable, Callable
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 from minik8s.util.backoff import Backoff
 
-_T = TypeVar("_T")
-_E = TypeVar("_E", bound=Exception)
 
-
-async def on_error(
-    work: Callable[[], Awaitable[_T]],
-    errors: type[_E] | tuple[type[_E], ...],
-    report: Callable[[_E], object],
+async def on_error[E: Exception, T](
+    work: Callable[[], Awaitable[T]],
+    errors: type[E] | tuple[type[E], ...],
+    report: Callable[[E], object],
     delay: float | Backoff,
-) -> _T:
+) -> T:
     """Return the first result of ``work``. After each failure, wait for ``delay`` seconds."""
     delays = delay.delays() if isinstance(delay, Backoff) else itertools.repeat(delay)
     while True:
@@ -32,10 +29,10 @@ async def on_error(
         await asyncio.sleep(next(delays))
 
 
-async def forever(
+async def forever[E: Exception](
     work: Callable[[], Awaitable[object]],
-    errors: type[_E] | tuple[type[_E], ...],
-    report: Callable[[_E], object],
+    errors: type[E] | tuple[type[E], ...],
+    report: Callable[[E], object],
     period: float,
     *,
     delay: float | Backoff | None = None,

@@ -9,14 +9,13 @@ Times are in seconds, and a ``timeout`` of None never expires. The caller says w
 import logging
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from minik8s.util.world import current_world
 
 if TYPE_CHECKING:
     import asyncio  # short commands do without it
 
-_T = TypeVar("_T")
 _INTERVAL = 0.05
 #: Seconds that a cancelled task has to end.
 CANCEL_TIMEOUT = 10.0
@@ -69,7 +68,7 @@ class AsyncAttempts(AsyncIterator[None]):
         self._has_expired = self._timeout is not None and self._now() - self._began >= self._timeout
 
 
-def until(condition: Callable[[], _T], timeout: float | None, interval: float = _INTERVAL) -> _T | None:
+def until[T](condition: Callable[[], T], timeout: float | None, interval: float = _INTERVAL) -> T | None:
     """Return the condition's first true result, or None after the timeout."""
     for _ in attempts(timeout, interval):
         if result := condition():
@@ -96,7 +95,7 @@ async def until_async(
         return False
 
 
-async def within(work: Awaitable[_T], timeout: float | None) -> _T:
+async def within[T](work: Awaitable[T], timeout: float | None) -> T:
     """Return the result of ``work``, or cancel it and raise TimeoutError.
 
     Unlike ``asyncio.wait_for``, this starts the work also if no time is left, and so returns a result that is ready.
@@ -107,7 +106,7 @@ async def within(work: Awaitable[_T], timeout: float | None) -> _T:
         return await work
 
 
-async def for_event(event: "asyncio.Event", timeout: float | None) -> bool:
+async def for_event(event: asyncio.Event, timeout: float | None) -> bool:
     """Return whether the event was set in time."""
     try:
         return await within(event.wait(), timeout)
@@ -115,7 +114,7 @@ async def for_event(event: "asyncio.Event", timeout: float | None) -> bool:
         return False
 
 
-async def first(*work: Coroutine[Any, Any, _T]) -> "asyncio.Task[_T]":
+async def first[T](*work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     """Run coroutines until one ends, cancel the others, and return its task. In a tie, the earlier argument wins."""
     import asyncio  # noqa: PLC0415
 
@@ -127,7 +126,7 @@ async def first(*work: Coroutine[Any, Any, _T]) -> "asyncio.Task[_T]":
         await cancel(*tasks)
 
 
-async def cancel(*tasks: "asyncio.Future[Any]") -> bool:
+async def cancel(*tasks: asyncio.Future[Any]) -> bool:
     """Cancel tasks, discard their results, and return whether all have ended within ``CANCEL_TIMEOUT``.
 
     A cancellation can be lost: an exception in a ``finally`` replaces it, and a retry loop catches that exception.

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 from weakref import WeakSet
 
 if TYPE_CHECKING:
@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from random import Random
 
     from prometheus_client import CollectorRegistry
-
-_T = TypeVar("_T")
 
 
 class ClockListener(Protocol):
@@ -46,9 +44,9 @@ class World:
     #: Whether connections exist only in memory, so that credentials need no TLS.
     has_private_network = False
     #: The values of :meth:`local`. All worlds share them, except one that stands for a process of its own.
-    _locals: "dict[Any, Any]" = {}
+    _locals: dict[Any, Any] = {}
 
-    def local(self, make: "Callable[[World], _T]") -> _T:
+    def local[T](self, make: Callable[[World], T]) -> T:
         """Return this process's one result of ``make(world)``, calling it on first use.
 
         Use this in place of a mutable module global, so that several components can run in one interpreter.
@@ -58,14 +56,14 @@ class World:
         return self._locals[make]
 
     @property
-    def metrics_registry(self) -> "CollectorRegistry":
+    def metrics_registry(self) -> CollectorRegistry:
         """The Prometheus registry that this process serves at ``/metrics``."""
         from prometheus_client import REGISTRY  # noqa: PLC0415 - short commands serve no metrics
 
         return REGISTRY
 
     @cached_property
-    def clock_listeners(self) -> "WeakSet[ClockListener]":
+    def clock_listeners(self) -> WeakSet[ClockListener]:
         """The listeners to notify when the wall clock jumps."""
         return WeakSet()
 
@@ -75,7 +73,7 @@ class World:
             listener.look_again()
 
     @cached_property
-    def random(self) -> "Random":
+    def random(self) -> Random:
         from random import Random  # noqa: PLC0415 - created on first use, or forked processes would share a seed
 
         return Random()
@@ -117,7 +115,7 @@ class World:
 
     async def open_connection(
         self, host: str, port: int, *, limit: int = 1 << 16, **options: Any
-    ) -> "tuple[asyncio.StreamReader, asyncio.StreamWriter]":
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Open a TCP connection as a reader and writer pair, like ``asyncio.open_connection``."""
         import asyncio  # noqa: PLC0415 - short commands use no event loop
 
@@ -128,7 +126,7 @@ class World:
         return reader, asyncio.StreamWriter(transport, protocol, reader, loop)
 
 
-def _running_loop() -> "asyncio.AbstractEventLoop":
+def _running_loop() -> asyncio.AbstractEventLoop:
     import asyncio  # noqa: PLC0415 - short commands use no event loop
 
     return asyncio.get_running_loop()

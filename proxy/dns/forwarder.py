@@ -39,7 +39,7 @@ class Forwarder:
     network namespace, for loopback and IPv6 resolvers, which the node cannot reach from its own.
     """
 
-    def __init__(self, resolv_conf: Path, own: str, machine: "Network | None" = None) -> None:
+    def __init__(self, resolv_conf: Path, own: str, machine: Network | None = None) -> None:
         self._resolv_conf = resolv_conf
         self._own = own
         self._machine = machine
@@ -93,7 +93,7 @@ class Forwarder:
             return
         try:
             ttls = [struct.unpack_from("!I", answer, offset)[0] for offset in message.ttl_places(answer)]
-        except (IndexError, struct.error):
+        except IndexError, struct.error:
             return
         lifetime = min([_MAX_AGE, *ttls]) if ttls else 0
         if lifetime:
@@ -114,7 +114,7 @@ class Forwarder:
             try:
                 async with asyncio.timeout(_TIMEOUT_SECONDS):
                     answer = await (_exchange_tcp if stream else exchange)(server, query, network)
-            except (OSError, TimeoutError, asyncio.IncompleteReadError):
+            except OSError, TimeoutError, asyncio.IncompleteReadError:
                 # Try it last from now on, so that one dead server does not delay every query.
                 self._servers.sort(key=lambda other: other == server)
                 continue
@@ -148,7 +148,7 @@ def name_servers(path: Path, *, stub: bool = False) -> list[str]:
     return servers
 
 
-async def _datagram_socket(server: str, network: "Network | None") -> socket.socket:
+async def _datagram_socket(server: str, network: Network | None) -> socket.socket:
     """Return a UDP socket connected to ``server``, so that the kernel drops datagrams from other sources."""
     if network is not None:
         return await network.connected(socket.SOCK_DGRAM, server, _PORT)
@@ -161,7 +161,7 @@ async def _datagram_socket(server: str, network: "Network | None") -> socket.soc
     return sock
 
 
-async def exchange(server: str, query: bytes, network: "Network | None" = None) -> bytes:
+async def exchange(server: str, query: bytes, network: Network | None = None) -> bytes:
     """Send a query by UDP and wait for its answer. Raises OSError."""
     loop = asyncio.get_running_loop()
     with await _datagram_socket(server, network) as udp:
@@ -172,7 +172,7 @@ async def exchange(server: str, query: bytes, network: "Network | None" = None) 
                 return answer
 
 
-async def _exchange_tcp(server: str, query: bytes, network: "Network | None" = None) -> bytes:
+async def _exchange_tcp(server: str, query: bytes, network: Network | None = None) -> bytes:
     reader, writer = await (network.open_connection if network else asyncio.open_connection)(server, _PORT)
     try:
         writer.write(len(query).to_bytes(2) + query)

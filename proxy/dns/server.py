@@ -155,7 +155,7 @@ class DnsServer(asyncio.DatagramProtocol):
                     await writer.drain()
         except TimeoutError:
             writer.transport.abort()  # it may have stopped reading, too
-        except (OSError, asyncio.IncompleteReadError):
+        except OSError, asyncio.IncompleteReadError:
             pass
         finally:
             self._connections.leave(client)

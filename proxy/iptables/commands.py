@@ -81,7 +81,7 @@ class Tables:
     has_random_fully: bool = True
 
     @classmethod
-    def parse(cls, saved: str) -> "Tables":
+    def parse(cls, saved: str) -> Tables:
         tables = cls({name: set() for name in _TABLES}, {name: [] for name in _TABLES})
         table = ""
         for line in saved.splitlines():

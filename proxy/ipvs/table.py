@@ -43,7 +43,7 @@ class Content:
     health_check_ports: Collection[int] = ()
 
     @classmethod
-    def of(cls, servers: Mapping[Place, Server], bound: Collection[str], settings: Settings) -> "Content":
+    def of(cls, servers: Mapping[Place, Server], bound: Collection[str], settings: Settings) -> Content:
         return cls(
             settings,
             {place: server.access for place, server in servers.items()},
@@ -94,7 +94,7 @@ def _destination(ip: nftsets.Family) -> tuple[nftsets.Field, ...]:
 
 
 def _to(place: Place, ip: nftsets.Family) -> bytes:
-    return b"".join(map(nftsets.equals, _destination(ip), _key(place, ip)))
+    return b"".join(map(nftsets.equals, _destination(ip), _key(place, ip), strict=False))
 
 
 def _input_rules(content: Content, ip: nftsets.Family) -> list[bytes]:

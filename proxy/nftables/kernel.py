@@ -2,13 +2,10 @@
 
 import asyncio
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.proxy.program import ProgramError
 from minik8s.util.linux.nftcommands import PartlyAppliedError, Ruleset, Step
-
-T = TypeVar("T")
 
 
 class NftablesError(ProgramError):
@@ -37,7 +34,7 @@ class Kernel:
             return f"the kernel has no nf_tables ({error.strerror})"
         return None
 
-    async def call(self, request: Callable[[Ruleset], T]) -> T:
+    async def call[T](self, request: Callable[[Ruleset], T]) -> T:
         def run(ruleset: Ruleset) -> T:
             with ruleset:
                 return request(ruleset)

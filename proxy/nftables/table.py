@@ -30,7 +30,7 @@ class Content:
     affinity: frozenset[str] = frozenset()
 
     @classmethod
-    def from_parts(cls, parts: Iterable[Part]) -> "Content":
+    def from_parts(cls, parts: Iterable[Part]) -> Content:
         elements: dict[tuple[str, str], Element] = {}
         chains: dict[str, list[str]] = {}
         affinity: set[str] = set()

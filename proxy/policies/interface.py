@@ -15,9 +15,9 @@ class Decisions(NamedTuple):
     trailing ``+`` there is a wildcard. ``dns`` is None if the node serves no DNS in this family.
     """
 
-    isolation: "Mapping[str, PodIsolation]"
+    isolation: Mapping[str, PodIsolation]
     interface: str
-    dns: "Sequence[QueryFilter] | None" = None
+    dns: Sequence[QueryFilter] | None = None
 
 
 class Backend(Protocol):

@@ -44,7 +44,7 @@ class Pod(NamedTuple):
     ports: NamedPorts = ()
 
     @classmethod
-    def read(cls, obj: Object, family: int = 4) -> "Pod | None":
+    def read(cls, obj: Object, family: int = 4) -> Pod | None:
         """Extract a pod's fields, with its IP of ``family``. Return None if it has no IP, has terminated or uses
         hostNetwork.
         """

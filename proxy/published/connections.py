@@ -83,7 +83,7 @@ class _End:
         self.error = self.error or error or 0
         self.reads_all = True
 
-    def forward_to(self, sink: "_End") -> bool:
+    def forward_to(self, sink: _End) -> bool:
         """Take a turn at moving data to ``sink``, and return whether more can move without waiting."""
         is_drained = False
         for _ in range(_BATCH):
@@ -106,7 +106,7 @@ class _End:
                 self._end(sink)
         return True
 
-    def _flush_to(self, sink: "_End") -> bool:
+    def _flush_to(self, sink: _End) -> bool:
         try:
             self.unsent = self.unsent[sink.sock.send(self.unsent) :] or _NOTHING  # which frees the buffer
         except BlockingIOError:
@@ -115,7 +115,7 @@ class _End:
             sink.fail(error.errno)
         return not self.unsent
 
-    def splice_to(self, sink: "_End") -> int:
+    def splice_to(self, sink: _End) -> int:
         reading, writing = _pipe()
         received = os.splice(self.sock.fileno(), writing, _SPLICE_BYTES)
         try:
@@ -128,7 +128,7 @@ class _End:
             self.unsent = memoryview(os.read(reading, received - sent))
         return received
 
-    def _end(self, sink: "_End") -> None:
+    def _end(self, sink: _End) -> None:
         self.has_ended = True
         if self.error in (0, errno.EPIPE):  # otherwise there was no FIN: a broken socket reads as if it had ended
             with contextlib.suppress(OSError):  # its own event reports that it is broken
@@ -145,7 +145,7 @@ class _Connection:
 
     __slots__ = ("_reset_at", "_table", "_timer", "ends")
 
-    def __init__(self, table: "Connections", one: _End, other: _End) -> None:
+    def __init__(self, table: Connections, one: _End, other: _End) -> None:
         self._table = table
         self.ends = (one, other)
         self._reset_at = 0.0
@@ -219,7 +219,7 @@ class Connections:
             self._add(*(_restore(sock, **state) for sock, state in zip(sockets, states, strict=True)))
 
     @property
-    def timeouts(self) -> "Timeouts":
+    def timeouts(self) -> Timeouts:
         assert self.conntrack
         self._timeouts = self._timeouts or Timeouts(self.conntrack)
         return self._timeouts

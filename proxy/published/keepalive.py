@@ -69,7 +69,7 @@ class Peer:
         #: Whether its packets are ignored.
         self.is_muted = False
 
-    def check(self, other: "Peer", elapsed: float) -> None:
+    def check(self, other: Peer, elapsed: float) -> None:
         """Note what this peer has sent in the last ``elapsed`` seconds, and mute ``other`` while it does not answer."""
         info = _Info(*_TCP_INFO.unpack(self._socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)))
         is_idle = info.silence > elapsed * 1000 + _TICK_MILLISECONDS
@@ -89,7 +89,7 @@ class Peer:
         elif self.is_probed and info.unanswered_probes >= _QUICK_PROBES:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _SLOW_PROBE_SECONDS)
 
-    def probe_if_due(self, other: "Peer", *, has_ended: bool) -> None:
+    def probe_if_due(self, other: Peer, *, has_ended: bool) -> None:
         """Have the kernel probe this peer, until a check finds that it answers. Call after the checks of both."""
         is_due = other.has_probed or self._was_muted or (has_ended and self.is_long_idle)
         if is_due and not self.is_probed and not self.is_muted:

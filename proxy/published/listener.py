@@ -42,7 +42,7 @@ class Listener:
         """Serve the next client, and return whether there was one."""
         try:
             client, address = self._socket.accept()
-        except (BlockingIOError, ConnectionAbortedError):
+        except BlockingIOError, ConnectionAbortedError:
             return False
         except OSError as error:  # out of descriptors
             log.warning("cannot accept a connection: %s", error)

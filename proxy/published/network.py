@@ -4,12 +4,10 @@ import asyncio
 import socket
 from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 from minik8s.util.linux import netns
 from minik8s.util.world import World
-
-T = TypeVar("T")
 
 
 class Network(World):
@@ -23,11 +21,11 @@ class Network(World):
     def __init__(self, path: str | Executor) -> None:
         self._executor = ThreadPoolExecutor(1, "network", netns.enter, (path,)) if isinstance(path, str) else path
 
-    async def call(self, function: Callable[[], T]) -> T:
+    async def call[T](self, function: Callable[[], T]) -> T:
         """Call ``function`` in the namespace. Sockets that it opens stay there."""
         return await asyncio.get_running_loop().run_in_executor(self._executor, function)
 
-    def call_blocking(self, function: Callable[[], T]) -> T:
+    def call_blocking[T](self, function: Callable[[], T]) -> T:
         """Like :meth:`call`, for a ``function`` that returns sooner than the event loop could take a turn."""
         return self._executor.submit(function).result()
 

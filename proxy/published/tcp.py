@@ -106,7 +106,7 @@ class TcpEgress:
             # The raw socket received other packets too, before it had its filter.
             if relay[1] == self._port and syn[packets.FLAGS_OFFSET] & packets.SYN:
                 self._on_syn((client, relay), syn)
-        except (BlockingIOError, FileNotFoundError):  # conntrack has forgotten a connection that is already over
+        except BlockingIOError, FileNotFoundError:  # conntrack has forgotten a connection that is already over
             pass
         except OSError as error:
             log.warning("a connection has to wait for its next SYN: %s", error)

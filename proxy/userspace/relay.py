@@ -125,7 +125,7 @@ class UdpRelay(asyncio.DatagramProtocol):
         self._flows[addr] = flow  # last, as the most recently used
         flow.send(data)
 
-    async def _open(self, flow: "_UdpFlow", client: Address) -> None:
+    async def _open(self, flow: _UdpFlow, client: Address) -> None:
         """Connect a new flow to an endpoint, or close it if that fails."""
         choices = self._balancer.choices(client[0])
         if not choices:

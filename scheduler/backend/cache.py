@@ -59,7 +59,7 @@ class Cache:
         return info if info is not None and info.node is not None else None
 
     @property
-    def live_cache(self) -> "Cache":
+    def live_cache(self) -> Cache:
         return self
 
     def image_nodes(self, image: str) -> int:

@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Container, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import BaseModel, ValidationError
 
@@ -153,10 +153,7 @@ class _Score(_Response):
     score: int
 
 
-_T = TypeVar("_T", bound=_Response)
-
-
-def _parse_response(model: type[_T], response: Any) -> _T:
+def _parse_response[T: _Response](model: type[T], response: Any) -> T:
     """Validate an extender response. Raises ExtenderError if it is malformed or reports an error."""
     lowercased = (
         {str(key).lower(): value for key, value in response.items()} if isinstance(response, dict) else response

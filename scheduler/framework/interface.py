@@ -91,7 +91,7 @@ class Plugin:
         if inspect.isfunction(normalize) and _takes_only_scores(normalize):
             cls.normalize = staticmethod(normalize)  # Python would pass it the plugin as well
 
-    def narrow(self, pod: PodInfo) -> "set[str] | Rejection | None":
+    def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
         """Restrict the nodes to filter, like upstream's PreFilterResult.
 
         Return node names, a rejection of all nodes, or None for no restriction.

@@ -71,7 +71,7 @@ class NodeInfo:
         self.images = node_images(node)
         self.generation = _next_generation()
 
-    def changes(self, newer: "NodeInfo") -> ClusterEvent:
+    def changes(self, newer: NodeInfo) -> ClusterEvent:
         """Return the events that describe how the Node differs in ``newer``, ignoring its pods."""
         if self.node is None:
             return ClusterEvent.NODE_ADD
@@ -121,7 +121,7 @@ class NodeInfo:
             self.extended[name] = self.extended.get(name, 0) + sign * value
         self.generation = _next_generation()
 
-    def copy(self) -> "NodeInfo":
+    def copy(self) -> NodeInfo:
         """Return a copy for dry runs, to which pods may be added and from which they may be removed."""
         clone = NodeInfo.__new__(NodeInfo)
         for field in NodeInfo.__slots__:

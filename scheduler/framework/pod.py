@@ -141,7 +141,7 @@ class PodInfo:
         started = (self.pod.get("status") or {}).get("startTime")
         return meta.parse_time(started) if started else float("inf")
 
-    def same_to_others(self, other: "PodInfo") -> bool:
+    def same_to_others(self, other: PodInfo) -> bool:
         """Return whether ``other``, a later version of this pod, is the same in everything that affects scheduling
         other pods.
         """
@@ -155,7 +155,7 @@ class PodInfo:
             and self.spec.get("affinity") == other.spec.get("affinity")
         )
 
-    def on(self, node_name: str) -> "PodInfo":
+    def on(self, node_name: str) -> PodInfo:
         """Return a copy of this PodInfo with its node set to ``node_name``, as it will be once bound."""
         clone = PodInfo.__new__(PodInfo)
         for field in PodInfo.__slots__:

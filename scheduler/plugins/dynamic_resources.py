@@ -56,7 +56,7 @@ class DynamicResources(Plugin):
         return bool(freed) or is_own
 
     @cached_property
-    def _selector_cache(self) -> "SelectorCache":
+    def _selector_cache(self) -> SelectorCache:
         from minik8s.scheduler.plugins.devices.matching import SelectorCache  # noqa: PLC0415
 
         return SelectorCache()
@@ -110,7 +110,7 @@ class DynamicResources(Plugin):
         keys = dict.fromkeys(f"{pod.namespace}/{name}" for _, name, _ in resourceclaims.names(pod.pod))
         return [claim for key in keys if (claim := self._devices.claim(key)) is not None]
 
-    def _allocator(self, pod: PodInfo) -> "Allocator | None":
+    def _allocator(self, pod: PodInfo) -> Allocator | None:
         """Return an allocator for the pod's unallocated claims, or None if there are none. Raises AllocationError for
         an invalid claim.
         """
@@ -163,7 +163,7 @@ class DynamicResources(Plugin):
         def preference(node: NodeInfo) -> float:
             try:
                 devices_by_claim = allocator.run(node)
-            except (AllocationError, OutOfBudget):
+            except AllocationError, OutOfBudget:
                 return 0  # only the filter rejects nodes
             return sum(
                 _rate_alternatives(claim, {allocated.wanted.name for allocated in devices})

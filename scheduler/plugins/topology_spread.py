@@ -60,7 +60,7 @@ class Constraint:
         self.honor_taints = False
 
     @classmethod
-    def of_pod(cls, pod: PodInfo, spec: ReadOnlyObject) -> "Constraint":
+    def of_pod(cls, pod: PodInfo, spec: ReadOnlyObject) -> Constraint:
         selector = from_label_selector(spec.get("labelSelector"))
         label_keys = [key for key in spec.get("matchLabelKeys") or () if key in pod.labels]
         if label_keys and spec.get("labelSelector") is not None:
@@ -221,7 +221,7 @@ class PodTopologySpread(Plugin):
         inclusion = _Inclusion(pod)
         totals: Iterable[float] = repeat(0.5)  # so that the floor rounds to the nearest
         for constraint in constraints:
-            totals = map(add, totals, self._raw_scores(pod, constraint, keys, inclusion, cluster, names))
+            totals = map(add, totals, self._raw_scores(pod, constraint, keys, inclusion, cluster, names), strict=False)
         scores = defaultdict(lambda: _IGNORED, zip(nodes, map(math.floor, totals), strict=True))
         return scores.__getitem__
 

@@ -213,7 +213,7 @@ class ApiServer:
         try:
             with urllib.request.urlopen(f"{self.url}/readyz", context=context, timeout=30) as answer:
                 return bool(answer.status == 200)
-        except (urllib.error.URLError, OSError):
+        except urllib.error.URLError, OSError:
             return False
 
     def write_kubeconfig(self, path: Path, file: str, name: str, groups: Sequence[str] = ()) -> Path:

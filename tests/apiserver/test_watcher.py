@@ -20,7 +20,7 @@ class Form:
     key = "raw"
 
     @property
-    def following(self) -> "Form":
+    def following(self) -> Form:
         return self
 
     def event(self, event_type: str, body: bytes) -> bytes:

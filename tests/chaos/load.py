@@ -85,7 +85,7 @@ class Writer(threading.Thread):
                 try:
                     await maps.create({"metadata": {"name": name}, "data": {"number": str(number)}}, "default")
                     self.acknowledged.append(name)
-                except (ApiError, TransportError, TimeoutError):
+                except ApiError, TransportError, TimeoutError:
                     pass  # unacknowledged: either outcome is correct
                 number += 1
                 await asyncio.sleep(0.1)

@@ -63,7 +63,7 @@ class Commands:
 
     server: ApiServer
 
-    def run(self, program: list[str], *words: str, stdin: str = "") -> "subprocess.CompletedProcess[str]":
+    def run(self, program: list[str], *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
         env = {**os.environ, "KUBECONFIG": str(self.server.kubeconfig), "PYTHONPATH": str(REPOSITORY), "TZ": "UTC"}
         env["KUBECACHEDIR"] = str(self.server.kubeconfig.with_name("cache"))
         return forks.run([*program, *words], input=stdin, env=env, timeout=stretched(60))

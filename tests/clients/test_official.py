@@ -25,7 +25,7 @@ def api(kubeconfig: str) -> Iterator[client.ApiClient]:
         yield made
 
 
-def running(core: "client.CoreV1Api", namespace: str, name: str) -> "client.V1Pod":
+def running(core: client.CoreV1Api, namespace: str, name: str) -> client.V1Pod:
     def ready():
         found = core.read_namespaced_pod(name, namespace)
         return found.status.phase == "Running" and found.status.container_statuses[0].ready and found

@@ -35,7 +35,7 @@ class LocalCluster:
             error.add_note(error.stdout + error.stderr)
             raise
 
-    def __enter__(self) -> "LocalCluster":
+    def __enter__(self) -> LocalCluster:
         self.mk8s("up", "--name", self.name, *self._flags)
         return self
 

@@ -205,7 +205,7 @@ async def _call(network: Network, route: _Route, target: _Target, seconds: float
     address, port, protocol = target
     try:
         server, source = await network.ask(route.caller, address, port, protocol=protocol, patience=seconds)
-    except (TimeoutError, PermissionError):  # the sender of a datagram learns that its own node has filtered it
+    except TimeoutError, PermissionError:  # the sender of a datagram learns that its own node has filtered it
         return _DROPPED
     except OSError:
         return _Result("", "refused")

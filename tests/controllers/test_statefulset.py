@@ -39,7 +39,7 @@ class World:
         labels = {"app": "db", "controller-revision-hash": revision}
         self.pods[ordinal] = pod(f"db-{ordinal}", labels=labels, **facts)
 
-    def run(self, steps: int = 20) -> "World":
+    def run(self, steps: int = 20) -> World:
         for _ in range(steps):
             self.step()
         return self

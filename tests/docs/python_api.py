@@ -176,7 +176,7 @@ def parameters(function: ast.FunctionDef | ast.AsyncFunctionDef) -> list[str]:
     found = [written(*pair) for pair in zip(positional, defaults, strict=True) if pair[0].arg not in ("self", "cls")]
     if arguments.vararg or arguments.kwonlyargs:
         found.append(f"*{ast.unparse(arguments.vararg) if arguments.vararg else ''}")
-    found += map(written, arguments.kwonlyargs, arguments.kw_defaults)
+    found += map(written, arguments.kwonlyargs, arguments.kw_defaults, strict=False)
     return [*found, f"**{ast.unparse(arguments.kwarg)}"] if arguments.kwarg else found
 
 

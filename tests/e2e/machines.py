@@ -17,10 +17,10 @@ class OnLan(Running):
         super().__init__(parent, machine, lan.on(machine))
         self.address = lan.addresses[machine]
 
-    def run(self, *command: str) -> "subprocess.CompletedProcess[str]":
+    def run(self, *command: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run([*self.prefix, *command], capture_output=True, text=True, check=False, timeout=60)
 
-    def kubectl_run(self, *arguments: str, **options: Any) -> "subprocess.CompletedProcess[str]":
+    def kubectl_run(self, *arguments: str, **options: Any) -> subprocess.CompletedProcess[str]:
         command = [*self.prefix, self.kubectl_binary, "--kubeconfig", str(self.home.kubeconfig), *arguments]
         given = {"check": True, "timeout": 60, **options}
         return subprocess.run(command, capture_output=True, text=True, input=given.pop("stdin", None), **given)

@@ -20,7 +20,7 @@ class Box:
         self._folder, self._root = folder, folder / "root"
         self._process: subprocess.Popen[bytes] | None = None
 
-    def __enter__(self) -> "Box":
+    def __enter__(self) -> Box:
         subprocess.run(["mount", "-t", "tmpfs", "none", self._folder], check=True)
         upper, work = self._folder / "upper", self._folder / "work"
         for folder in (upper, work, self._root):

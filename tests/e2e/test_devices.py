@@ -55,13 +55,13 @@ spec:
 
 
 @pytest.fixture
-def start(cluster: Cluster, namespace: str) -> Iterator[Callable[[], "subprocess.Popen[bytes]"]]:
+def start(cluster: Cluster, namespace: str) -> Iterator[Callable[[], subprocess.Popen[bytes]]]:
     """Yield a function that starts the driver. It offers three lamps, one of which fails the selector."""
     (node,) = cluster.nodes
     arguments = [str(cluster.kubeconfig), node, str(cluster.home.node(node)), "3"]
     drivers = []
 
-    def started() -> "subprocess.Popen[bytes]":
+    def started() -> subprocess.Popen[bytes]:
         drivers.append(subprocess.Popen([sys.executable, "-m", "tests.e2e.device_driver", *arguments], cwd=ROOT))
         return drivers[-1]
 
@@ -79,7 +79,7 @@ def start(cluster: Cluster, namespace: str) -> Iterator[Callable[[], "subprocess
 
 
 def test_each_pod_has_a_device_of_its_own_and_the_last_waits_for_one(
-    cluster: Cluster, start: Callable[[], "subprocess.Popen[bytes]"]
+    cluster: Cluster, start: Callable[[], subprocess.Popen[bytes]]
 ) -> None:
     driver = start()
     cluster.apply(CLASS, TEMPLATE, DEPLOYMENT)

@@ -29,7 +29,7 @@ class Leases:
         self._stored = asyncio.Event()
         self.config = Config("http://leases.invalid")
 
-    def resource(self, api_version: str, plural: str) -> "Leases":
+    def resource(self, api_version: str, plural: str) -> Leases:
         return self
 
     def _store(self, lease: dict[str, Any]) -> dict[str, Any]:

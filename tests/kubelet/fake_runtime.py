@@ -248,11 +248,11 @@ class FakeRuntime:
             return await self.exec_answer(container_id, command)
         return await asyncio.wait_for(self.exec_answer(container_id, command), timeout)
 
-    async def exec(self, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> "FakeSession":
+    async def exec(self, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> FakeSession:
         self._call("exec", container_id, command)
         return FakeSession(command, tty)
 
-    async def attach(self, container_id: str, *, stdin: bool, tty: bool) -> "FakeSession":
+    async def attach(self, container_id: str, *, stdin: bool, tty: bool) -> FakeSession:
         self._call("attach", container_id)
         return FakeSession(["attached"], tty)
 

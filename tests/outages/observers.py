@@ -38,7 +38,7 @@ class Observer(threading.Thread):
             sent = time.monotonic()
             try:
                 answered = self.request()
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 answered = False
             if answered:
                 self.answers.append(time.monotonic())

@@ -41,7 +41,7 @@ _NAMESPACES = ("--net", "--mount", "--uts", "--pid")
 class Machine(Running):
     """One machine, and its part of the cluster ``default``. Its commands, kubectl included, run on it."""
 
-    def __init__(self, folder: Path, hostname: str, address: str, switch: "Machine | None" = None) -> None:
+    def __init__(self, folder: Path, hostname: str, address: str, switch: Machine | None = None) -> None:
         super().__init__(folder / ".mk8s", "default")
         self.folder = folder
         self.hostname = hostname
@@ -111,7 +111,7 @@ class Machine(Running):
         if self._switch:
             self._connect(self._switch)
 
-    def _connect(self, switch: "Machine") -> None:
+    def _connect(self, switch: Machine) -> None:
         mac = f"02:00:00:00:01:{int(self.address.rpartition('.')[2]):02x}"
         peer = ["peer", "name", "eth0", "address", mac, "netns", str(self.pid)]
         add = ["ip", "link", "add", "name", self.hostname, "type", "veth", *peer]
@@ -169,7 +169,7 @@ class Rack:
         machine.power_on()
         return machine
 
-    def __enter__(self) -> "Rack":
+    def __enter__(self) -> Rack:
         self.switch.power_on()
         bridge = "ip link add lan address 02:00:00:00:01:fe type bridge"
         self.switch.run("sh", "-ec", f"{bridge}; ip addr add {ROUTER}/24 dev lan; ip link set lan up")

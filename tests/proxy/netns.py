@@ -51,7 +51,7 @@ class Network:
         """The command prefix that runs a command in the node's namespace."""
         return "ip", "netns", "exec", self._name("node")
 
-    def __enter__(self) -> "Network":
+    def __enter__(self) -> Network:
         try:
             for name in ("node", "client", *POD_IPS):
                 ip("netns", "add", self._name(name))

@@ -44,7 +44,7 @@ class _Processes:
         self.stopped_by = 0
         self._started: list[subprocess.Popen[str]] = []
 
-    def start(self, command: list[str], directory: Path, capture: bool = False, **more: str) -> "subprocess.Popen[str]":
+    def start(self, command: list[str], directory: Path, capture: bool = False, **more: str) -> subprocess.Popen[str]:
         output = subprocess.PIPE if capture else None
         environment = {**os.environ, **more}
         process = subprocess.Popen(command, cwd=directory, env=environment, stdout=output, stderr=output, text=True)

@@ -57,7 +57,7 @@ class FakeHost:
         self.host, self.neighbour, self.pod = (f"{name}{os.getpid()}-{role}" for role in ("host", "neighbour", "pod"))
         self._stack = contextlib.ExitStack()
 
-    def __enter__(self) -> "FakeHost":
+    def __enter__(self) -> FakeHost:
         try:
             for name in (self.host, self.neighbour, self.pod):
                 run("ip", "netns", "add", name)

@@ -20,7 +20,7 @@ PYTEST = [
 ]
 
 
-def run(command: list[str], project: Path, **variables: str) -> "subprocess.CompletedProcess[str]":
+def run(command: list[str], project: Path, **variables: str) -> subprocess.CompletedProcess[str]:
     environment = {
         k: v for k, v in os.environ.items() if not k.startswith(("PYTEST", "PYTHONPATH", "KUBECONFIG", "MK8S_ORIGINAL"))
     }

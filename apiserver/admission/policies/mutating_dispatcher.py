@@ -67,7 +67,7 @@ class _MutationRun:
         self.changed = False
         self.failures: list[str] = []
 
-    async def run(self) -> "_MutationRun | None":
+    async def run(self) -> _MutationRun | None:
         """Apply the policy's mutations and return self, or None if its match conditions are false."""
         policy = self._invocation.policy
         values = await self._values()

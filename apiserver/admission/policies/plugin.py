@@ -31,11 +31,11 @@ class _Policies(Plugin):
         bindings = context.endpoint(_GROUP, f"{self.sort}admissionpolicybindings").cache
         self._source: Configuration[PolicySource[Any]] = Configuration(self._build_source, policies, bindings)
 
-    async def _source_for(self, attributes: Attributes) -> "PolicySource[Any] | None":
+    async def _source_for(self, attributes: Attributes) -> PolicySource[Any] | None:
         """Return the configured policies, or None if none has a binding or the request is exempt from policies."""
         return None if is_exempt(attributes.resource) else await self._source.current()
 
-    def _build_source(self, policies: list[Object], bindings: list[Object]) -> "PolicySource[Any] | None":
+    def _build_source(self, policies: list[Object], bindings: list[Object]) -> PolicySource[Any] | None:
         if not policies or not bindings:
             return None
         from minik8s.apiserver.admission.policies.source import PolicySource  # noqa: PLC0415

@@ -5,7 +5,7 @@ Upstream: ``k8s.io/apiserver/pkg/admission/plugin/policy/generic``.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
@@ -18,8 +18,6 @@ from minik8s.apiserver.admission.policies.params import ConfigurationError, endp
 from minik8s.apiserver.admission.policies.policy import Policy
 from minik8s.apiserver.admission.webhooks.objects import versioned_objects
 from minik8s.apiserver.context import Context
-
-P = TypeVar("P", bound=Policy)
 
 
 class Binding:
@@ -34,7 +32,7 @@ class Binding:
         self.actions: list[str] = spec.get("validationActions") or []
 
 
-class Invocation(NamedTuple, Generic[P]):
+class Invocation[P: Policy](NamedTuple):
     """One evaluation that a request calls for: a matching policy, one of its bindings, and one parameter object.
 
     ``row`` is the API resource that matched; the policy must see the objects in that API version. If matching itself
@@ -48,7 +46,7 @@ class Invocation(NamedTuple, Generic[P]):
     failure: str = ""
 
 
-class PolicySource(Generic[P]):
+class PolicySource[P: Policy]:
     """The compiled policies that have a binding, each with its bindings."""
 
     def __init__(

@@ -32,7 +32,7 @@ class Hook:
         self.conditions = _conditions(webhook.get("matchConditions") or [])
 
 
-def _conditions(conditions: list[Object]) -> "MatchConditions | None":
+def _conditions(conditions: list[Object]) -> MatchConditions | None:
     if not conditions:
         return None
     # imported lazily: few webhooks have match conditions

@@ -28,11 +28,11 @@ class _Webhooks(Plugin):
         cache = context.endpoint("admissionregistration.k8s.io", self.plural).cache
         self._dispatcher: Configuration[WebhookDispatcher] = Configuration(self._build_dispatcher, cache)
 
-    async def _dispatcher_for(self, attributes: Attributes) -> "WebhookDispatcher | None":
+    async def _dispatcher_for(self, attributes: Attributes) -> WebhookDispatcher | None:
         """Return the dispatcher of the configured webhooks, or None if there are none to call."""
         return None if is_exempt(attributes.resource) else await self._dispatcher.current()
 
-    def _build_dispatcher(self, configurations: list[Object]) -> "WebhookDispatcher | None":
+    def _build_dispatcher(self, configurations: list[Object]) -> WebhookDispatcher | None:
         if not configurations:
             return None
         from minik8s.apiserver.admission.webhooks.dispatcher import WebhookDispatcher  # noqa: PLC0415

@@ -124,7 +124,7 @@ class Rules:
         return []
 
 
-def evaluate_rules(place: RuleNode, value: Any, path: Path, budget: Budget, old: "OldValue") -> list[FieldError]:
+def evaluate_rules(place: RuleNode, value: Any, path: Path, budget: Budget, old: OldValue) -> list[FieldError]:
     """Return a value's violations of the rules at a schema node and below it."""
     errors: list[FieldError] = []
     try:
@@ -173,14 +173,14 @@ class OldValue:
         nearest = self._correlated or self._enclosing
         return nearest is not None and nearest.same(nearest.new)
 
-    def field(self, name: str, value: Any) -> "OldValue":
+    def field(self, name: str, value: Any) -> OldValue:
         return (
             self
             if self._correlated is None
             else OldValue(self._correlated.field(name, value), self.ratcheted, self._correlated)
         )
 
-    def item(self, index: int, value: Any) -> "OldValue":
+    def item(self, index: int, value: Any) -> OldValue:
         return (
             self
             if self._correlated is None

@@ -9,7 +9,7 @@ import json
 import math
 import sys
 from collections.abc import Callable, Iterator
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import orjson
 
@@ -21,7 +21,6 @@ from minik8s.apiserver.extensions.schema.reporting import format_number
 from minik8s.util.formats import jsonvalue
 
 #: The type of a schema node.
-N = TypeVar("N")
 #: The reason of a number that its type or format cannot hold. Upstream gives such errors no field, and ends their
 #: message with the path.
 OUT_OF_RANGE: Final = "OutOfRange"
@@ -72,7 +71,7 @@ _KEYWORDS: Final = frozenset(
 )
 
 
-class ValueValidation(Generic[N]):
+class ValueValidation[N]:
     """The value constraints of one schema; a field is None or empty if the schema lacks that keyword."""
 
     __slots__ = (

@@ -16,7 +16,7 @@ from minik8s.util.preemption import checkpoint
 
 
 def validate_defaults(
-    schema: Object, node: Node, path: Path, around: "SurroundingObject | None" = None
+    schema: Object, node: Node, path: Path, around: SurroundingObject | None = None
 ) -> Iterator[FieldError]:
     """Yield the errors in the defaults of a schema and its children. ``node`` is the compiled ``schema``.
 
@@ -62,10 +62,10 @@ class SurroundingObject:
         self._root = root
         self._steps = steps
 
-    def field(self, name: str) -> "SurroundingObject":
+    def field(self, name: str) -> SurroundingObject:
         return SurroundingObject(self._root, (*self._steps, name))
 
-    def item(self) -> "SurroundingObject":
+    def item(self) -> SurroundingObject:
         return SurroundingObject(self._root, (*self._steps, None))
 
     def problem(self, value: Any) -> str:

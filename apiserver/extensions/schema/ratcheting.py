@@ -24,13 +24,13 @@ class CorrelatedObject:
         self._keyed: dict[Hashable, Any] | None = None
 
     @classmethod
-    def of_resource(cls, node: Node, new: Any, old: Any) -> "CorrelatedObject":
+    def of_resource(cls, node: Node, new: Any, old: Any) -> CorrelatedObject:
         """Correlate a whole object with its old version. Its ``apiVersion`` and ``kind`` always count as changed."""
         root = cls(node, new, old)
         root._children = {"apiVersion": None, "kind": None}
         return root
 
-    def field(self, name: str, new: Any) -> "CorrelatedObject | None":
+    def field(self, name: str, new: Any) -> CorrelatedObject | None:
         """Pair the new value of field ``name`` with its old value. Return None if the field is new or has no schema."""
         if name not in self._children:
             child = self._node.fields.get(name, self._node.extra)
@@ -41,7 +41,7 @@ class CorrelatedObject:
                 self._children[name] = None
         return self._children[name]
 
-    def item(self, index: int, new: Any) -> "CorrelatedObject | None":
+    def item(self, index: int, new: Any) -> CorrelatedObject | None:
         """Pair a list item with the old item that has the same keys. Return None if there is none, or if the list is
         not of ``x-kubernetes-list-type: map`` and so has no keys.
         """

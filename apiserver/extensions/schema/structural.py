@@ -59,7 +59,7 @@ class Structural:
         return typed(self.schema)
 
     @cached_property
-    def rules(self) -> "Rules | None":
+    def rules(self) -> Rules | None:
         """The validator of the schema's CEL rules, or None if it has none."""
         if not self._has_rules:
             return None

@@ -113,7 +113,7 @@ class _Result:
     def add(self, path: Path, problems: Iterable[Problem]) -> None:
         self.errors += [(path, problem) for problem in problems]
 
-    def merge(self, branch: "_Result") -> None:
+    def merge(self, branch: _Result) -> None:
         self.errors += branch.errors
         self.matches += branch.matches
 

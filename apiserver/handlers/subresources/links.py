@@ -60,7 +60,7 @@ class Links:
             parts = parts._replace(path=self._prefix + "/" + parts.path.lstrip("/"))
         return urlunsplit(parts)
 
-    def rewriter(self) -> "Rewriter":
+    def rewriter(self) -> Rewriter:
         return Rewriter(self.url)
 
 

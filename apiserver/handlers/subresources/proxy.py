@@ -310,7 +310,7 @@ async def _exchange(
     return None
 
 
-async def passed(request: Request, answer: StreamedResponse, links: Links) -> "ProxiedResponse":
+async def passed(request: Request, answer: StreamedResponse, links: Links) -> ProxiedResponse:
     """Wrap a backend's response for the client, rewriting the links of an HTML page."""
     if answer.status == 101:
         answer.close()

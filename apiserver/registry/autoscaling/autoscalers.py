@@ -387,7 +387,7 @@ def _decode_annotation(field: str, text: str | None) -> Any:
     parent = schema.fields["spec" if field in ("metrics", "behavior") else "status"].schema
     try:
         return decode(parent.fields[field].schema, from_annotation(field, orjson.loads(text)))[0]
-    except (orjson.JSONDecodeError, DecodeError):
+    except orjson.JSONDecodeError, DecodeError:
         return None
 
 

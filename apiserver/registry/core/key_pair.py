@@ -14,11 +14,11 @@ def key_pair_warnings(certificate: bytes, key: bytes) -> list[str]:
             return [f"tls: failed to find any PEM data in {name} input"]
     try:
         public_key = x509.load_pem_x509_certificate(certificate).public_key()
-    except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion):
+    except ValueError, UnsupportedAlgorithm, x509.InvalidVersion:
         return ["x509: malformed certificate"]
     try:
         # Checking an RSA key's primes would take long enough to hold up other requests.
         private_key = load_pem_private_key(key, None, unsafe_skip_rsa_key_validation=True)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         return ["tls: failed to parse private key"]
     return [] if private_key.public_key() == public_key else ["tls: private key does not match public key"]

@@ -83,7 +83,7 @@ def keep_all_but_resources(new: Object, old: Object) -> None:
         if _names(sent) != _names(stored):
             spec[field] = sent  # for validation to refuse
         elif stored:
-            spec[field] = list(map(_resized, stored, sent))
+            spec[field] = list(map(_resized, stored, sent, strict=False))
     if sent_spec.get("resources"):
         spec["resources"] = sent_spec["resources"]
     new["spec"] = spec

@@ -28,7 +28,7 @@ def cores() -> Cores:
 def _read_topology(cpu: int, name: str, default: int) -> int:
     try:
         return int(Path(f"/sys/devices/system/cpu/cpu{cpu}/topology/{name}").read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return default
 
 

@@ -39,13 +39,13 @@ class DevicePlugins:
         if layout.device_allocations.exists():
             self.manager()
 
-    def manager(self) -> "DeviceManager":
+    def manager(self) -> DeviceManager:
         from minik8s.kubelet.cm.devices.manager import DeviceManager  # noqa: PLC0415
 
         self._manager = self._manager or DeviceManager(*self._arguments)
         return self._manager
 
-    async def run(self, runtime: RuntimeService, claims: DRAManager, cpus: "CPUManager | None") -> None:
+    async def run(self, runtime: RuntimeService, claims: DRAManager, cpus: CPUManager | None) -> None:
         """Serve both sockets until cancelled."""
 
         async def serve(listener: socket.socket, *, is_registration: bool) -> None:

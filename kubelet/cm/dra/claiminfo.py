@@ -121,7 +121,7 @@ class PreparedClaims:
             raise DeviceFailure(f"{pod_name} is not allowed to use ResourceClaim {name} ({meta.uid(claim)})")
         return claim
 
-    def _driver(self, name: str) -> "DeviceDriver":
+    def _driver(self, name: str) -> DeviceDriver:
         driver = self.drivers.get(name)
         if driver is None:
             raise DeviceFailure(f"DRA driver {name} is not registered")

@@ -76,7 +76,7 @@ class DeviceDriver:
             yield state is grpc.ChannelConnectivity.READY
             try:
                 await channel.wait_for_state_change(state)
-            except (AssertionError, grpc.aio.UsageError):  # the channel was closed meanwhile
+            except AssertionError, grpc.aio.UsageError:  # the channel was closed meanwhile
                 return
 
     async def close(self) -> None:

@@ -40,7 +40,7 @@ class DeviceDrivers:
         self._watching: dict[str, asyncio.Task[None]] = {}
         self._wipes: dict[str, asyncio.Task[None]] = {}
 
-    def get(self, name: str) -> "DeviceDriver | None":
+    def get(self, name: str) -> DeviceDriver | None:
         return self._registered.get(name)
 
     async def register_plugin(self, info: PluginInfo) -> None:
@@ -66,7 +66,7 @@ class DeviceDrivers:
 
     # --- wiping ResourceSlices
 
-    async def _watch(self, driver: "DeviceDriver") -> None:
+    async def _watch(self, driver: DeviceDriver) -> None:
         """Schedule the deletion of a driver's ResourceSlices when its connection is lost, and cancel it when the driver
         reconnects. A crashed driver leaves its sockets behind, so it is never deregistered.
         """

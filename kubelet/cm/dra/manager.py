@@ -42,7 +42,7 @@ class DRAManager:
         self._idle = not layout.devices.exists()  # no checkpoint from an earlier kubelet
 
     @cached_property
-    def _claims(self) -> "PreparedClaims":
+    def _claims(self) -> PreparedClaims:
         drivers = DeviceDrivers(self._client, self._host, self._node, self._on_registered)
         claims = PreparedClaims(self._client, self._layout.root, drivers)
         if self._idle:
@@ -50,7 +50,7 @@ class DRAManager:
             claims.save()
         return claims
 
-    def drivers(self) -> "DeviceDrivers":
+    def drivers(self) -> DeviceDrivers:
         return self._claims.drivers
 
     async def run(self) -> None:
@@ -68,7 +68,7 @@ class DRAManager:
         """Return the CDI device names for a container. Call after ``prepare``."""
         return list(self._claims.cdi_devices(pod, container)) if pod["spec"].get("resourceClaims") else []
 
-    def of_container(self, pod: v1.Pod, container: v1.Container) -> "list[ClaimInfo]":
+    def of_container(self, pod: v1.Pod, container: v1.Container) -> list[ClaimInfo]:
         """Return the prepared claims that a container refers to."""
         used = self._claims.of_container(pod, container) if self.holds(pod["metadata"]["uid"]) else ()
         return [claim for claim, _ in used]

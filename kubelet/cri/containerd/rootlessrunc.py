@@ -33,7 +33,7 @@ def restrict(linux: dict[str, object], root: str = _CGROUP2) -> None:
         linux["resources"] = {key: value for key, value in resources.items() if key in allowed}
 
 
-def inherit_namespaces(spec: "dict[str, Any]") -> None:
+def inherit_namespaces(spec: dict[str, Any]) -> None:
     """Let a container with ``hostNetwork``, ``hostPID`` or ``hostIPC`` keep the machine's namespaces.
 
     A user may neither join those, even from inside them, nor mount their file systems.

@@ -25,7 +25,7 @@ def _call_agent(agent: str, request: dict[str, object]) -> dict[str, list[object
                 connection.connect(agent)
                 connection.sendall(json.dumps(request).encode() + b"\n")
                 return dict(json.loads(connection.makefile("rb").read()))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             if time.monotonic() > deadline:
                 raise
             time.sleep(0.2)

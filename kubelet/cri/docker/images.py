@@ -106,7 +106,7 @@ class DockerImages:
     async def _find(self, name: str) -> dict[str, Any] | None:
         try:
             details: dict[str, Any] = await self._engine.call("inspect_image", name)
-        except (NotFound, ImageNotFound):
+        except NotFound, ImageNotFound:
             return None
         return details
 
@@ -153,5 +153,5 @@ class DockerImages:
         for name in names:
             try:
                 await self._engine.call("remove_image", name)
-            except (NotFound, ImageNotFound):
+            except NotFound, ImageNotFound:
                 continue

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 
-def _open_slices(root_dir: str) -> "Slices":
+def _open_slices(root_dir: str) -> Slices:
     """Return the node's slices. Raises OSError if systemd does not answer."""
     from minik8s.kubelet.cri.docker.slices import Slices  # noqa: PLC0415
 

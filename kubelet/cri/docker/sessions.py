@@ -84,7 +84,7 @@ class DockerSession:
         try:
             async with asyncio.timeout(_LOCKED_SECONDS):
                 return self._is_running is not None and not await self._is_running()
-        except (TimeoutError, NotFound):
+        except TimeoutError, NotFound:
             return True
 
     async def resize(self, width: int, height: int) -> None:

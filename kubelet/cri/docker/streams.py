@@ -170,6 +170,6 @@ async def _raise_engine_error(stream: EngineStream) -> None:
     text = b"".join([data async for data in stream.body()]).decode(errors="replace")
     try:
         text = orjson.loads(text)["message"]
-    except (orjson.JSONDecodeError, KeyError, TypeError):
+    except orjson.JSONDecodeError, KeyError, TypeError:
         pass
     raise (NotFound if stream.status == 404 else RuntimeServiceError)(text)

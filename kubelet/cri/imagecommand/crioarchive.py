@@ -24,7 +24,7 @@ _OCI_LAYER = "application/vnd.oci.image.layer.v1.tar"
 _GZIP_MAGIC = b"\x1f\x8b"
 
 
-async def load(images: "RemoteImages", path: str, tag: str) -> list[str]:
+async def load(images: RemoteImages, path: str, tag: str) -> list[str]:
     """Load the images of an archive, which may omit layers that CRI-O has, and return their full names.
 
     A non-empty ``tag`` names the archive's only image.

@@ -63,7 +63,7 @@ class Containers:
             return
         try:
             connection = self._connect_shim(record)
-        except (ConnectionRefusedError, FileNotFoundError):
+        except ConnectionRefusedError, FileNotFoundError:
             self._node.records.refresh(record)  # it may have exited since it was loaded
             if record.state is ContainerState.RUNNING:
                 self._record_lost_exit(record)
@@ -205,7 +205,7 @@ class Containers:
         return target.pid
 
     def _listen_to_shim(
-        self, record: ContainerRecord, sock: socket.socket, launched: "asyncio.Future[str] | None" = None
+        self, record: ContainerRecord, sock: socket.socket, launched: asyncio.Future[str] | None = None
     ) -> ShimConnection:
         connection = ShimConnection(sock, lambda message: self._on_shim_event(record, message, launched))
         self._track_shim(record, connection, launched)
@@ -218,13 +218,13 @@ class Containers:
         return connection
 
     def _track_shim(
-        self, record: ContainerRecord, connection: ShimConnection, launched: "asyncio.Future[str] | None"
+        self, record: ContainerRecord, connection: ShimConnection, launched: asyncio.Future[str] | None
     ) -> None:
         self._shims[record.id] = connection
         connection.on_close = lambda: self._on_shim_closed(record, launched)
 
     def _on_shim_event(
-        self, record: ContainerRecord, message: dict[str, Any], launched: "asyncio.Future[str] | None"
+        self, record: ContainerRecord, message: dict[str, Any], launched: asyncio.Future[str] | None
     ) -> None:
         kind = message["event"]
         if kind == "note":
@@ -236,7 +236,7 @@ class Containers:
         if launched is not None and not launched.done():
             launched.set_result(message.get("error", ""))
 
-    def _on_shim_closed(self, record: ContainerRecord, launched: "asyncio.Future[str] | None") -> None:
+    def _on_shim_closed(self, record: ContainerRecord, launched: asyncio.Future[str] | None) -> None:
         """Record a container's exit, remove its cgroup and publish a stop event, once its monitor has disconnected.
 
         The container either exited normally or was killed with its monitor. ``launched``, if still pending, receives
@@ -292,7 +292,7 @@ class Containers:
                 await connection.request("signal", number=signal_number(record.stop_signal))
                 await wait.within(connection.ended.wait(), timeout)
                 return
-            except (TimeoutError, ShimGone):
+            except TimeoutError, ShimGone:
                 pass
         await self.kill(record)
 
@@ -400,7 +400,7 @@ def signal_number(name: str) -> int:
     base, _, offset = text.replace("RTMAX-", "RTMAX+-").partition("+")
     try:
         number = int(base) if base.isdigit() else int(signal.Signals["SIG" + base]) + int(offset or 0)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         number = 0
     if not name.isascii() or not 0 < number <= signal.SIGRTMAX:
         raise RuntimeServiceError(f"unknown stop signal {name!r}")

@@ -33,7 +33,7 @@ def only_host_image(image: str) -> str:
 class NativeImages:
     """The native runtime's :class:`kubelet.criapi.ImageService`."""
 
-    def __init__(self, store: ImageStore, runtime_mode: "RuntimeMode") -> None:
+    def __init__(self, store: ImageStore, runtime_mode: RuntimeMode) -> None:
         self._store = store
         self.directory = store.layers.parent
         self._runtime_mode = runtime_mode

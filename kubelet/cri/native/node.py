@@ -33,7 +33,7 @@ class NodeState:
     boot_id: str = ""
 
     @classmethod
-    def at(cls, root_dir: str, mode: RuntimeMode, hide: list[str], log_limits: LogLimits) -> "NodeState":
+    def at(cls, root_dir: str, mode: RuntimeMode, hide: list[str], log_limits: LogLimits) -> NodeState:
         """Return the state of the node whose kubelet has ``root_dir``. No I/O happens until the runtime starts."""
         directory = state_directory(root_dir)
         cgroups = Cgroups(Hierarchies(), cgroup_key(root_dir))

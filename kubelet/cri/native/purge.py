@@ -60,7 +60,7 @@ def recorded_processes(state_dir: str) -> list[int]:
             current_sandboxes.add(record["id"])
             if record["pid"] and start_time(record["pid"]) == record["start_time"]:
                 pids.add(record["pid"])
-        except (OSError, ValueError, TypeError, KeyError):  # just removed, or corrupt: the glob also finds its backup
+        except OSError, ValueError, TypeError, KeyError:  # just removed, or corrupt: the glob also finds its backup
             continue
     for file in Path(state_dir, "containers").glob("*/container.json*"):
         try:
@@ -68,7 +68,7 @@ def recorded_processes(state_dir: str) -> list[int]:
             sandbox_id = orjson.loads(file.read_bytes())["sandbox_id"]
             if sandbox_id in current_sandboxes and started != 0 and start_time(pid) == started:
                 pids.add(pid)
-        except (OSError, ValueError, TypeError, KeyError):  # the same, or never started
+        except OSError, ValueError, TypeError, KeyError:  # the same, or never started
             continue
     return sorted(pids)
 

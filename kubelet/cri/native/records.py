@@ -13,7 +13,7 @@ import socket
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import orjson
 
@@ -23,7 +23,6 @@ from minik8s.util.host import statefile, trees
 logger = logging.getLogger(__name__)
 
 _SYNC_SECONDS = 1.0
-_Record = TypeVar("_Record")
 
 
 @dataclass(slots=True)
@@ -89,7 +88,7 @@ class Records:
         for record in self.containers.values():
             self.refresh(record)
 
-    def _read(self, kind: str, name: str, decode: Callable[[dict[str, Any]], _Record]) -> list[_Record]:
+    def _read[Record](self, kind: str, name: str, decode: Callable[[dict[str, Any]], Record]) -> list[Record]:
         """Load the record ``name`` from each subdirectory of ``kind``, and remove the subdirectories that have none."""
         records = []
         for directory in filter(Path.is_dir, (self.root / kind).iterdir()):
@@ -149,12 +148,12 @@ class Records:
             record.pid = pid
             record.start_time = start_time
             record.started_at = started_at
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             pass
         try:
             head, _, message = (directory / "exit").read_text(errors="replace").partition("\n")
             code, oom, finished_at = head.split()
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return
         record.exit_code = int(code)
         record.oom_killed = oom == "1"
@@ -167,7 +166,7 @@ class Records:
         try:
             line = (self.container_directory(id) / "user").read_text()
             uid, gid, *groups = map(int, line.split())
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return None
         if not line.endswith("\n") or not all(0 <= number < 1 << 31 for number in (uid, gid, *groups)):
             return None

@@ -44,7 +44,7 @@ def open_native(
     hide: tuple[str, ...] = (),
     log_limits: criapi.LogLimits | None = None,
     cni: Plugins | None = None,
-) -> tuple["NativeRuntime", NativeImages]:
+) -> tuple[NativeRuntime, NativeImages]:
     mode = RuntimeMode()
     images = NativeImages(ImageStore(image_dir or default_store(root_dir)), mode)
     node = NodeState.at(root_dir, mode, list(hide), log_limits or criapi.LogLimits())

@@ -92,7 +92,7 @@ class Session:
             for stream, fd in self._outputs.items():
                 self._loop.add_reader(fd, self._readable, stream, fd)
 
-    def _on_exit(self, _exit: "asyncio.Future[int]") -> None:
+    def _on_exit(self, _exit: asyncio.Future[int]) -> None:
         if self._from_monitor:
             self._release_input()
             self._resume()

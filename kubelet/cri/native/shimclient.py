@@ -40,7 +40,7 @@ class ShimConnection:
         self._loop.add_reader(sock.fileno(), self._readable)
 
     @classmethod
-    def to(cls, directory: Path, on_event: Callable[[dict[str, Any]], None]) -> "ShimConnection":
+    def to(cls, directory: Path, on_event: Callable[[dict[str, Any]], None]) -> ShimConnection:
         """Connect to a running monitor; ``ConnectionRefusedError`` or ``FileNotFoundError`` when there is none."""
         sock = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -121,7 +121,7 @@ class ShimConnection:
             raise RuntimeServiceError(message["error"])
         return message, received
 
-    def exec_exit(self, number: int) -> "asyncio.Future[int]":
+    def exec_exit(self, number: int) -> asyncio.Future[int]:
         """Return a future for the exit code of exec ``number``."""
         if number not in self._exits:
             self._exits[number] = self._loop.create_future()

@@ -73,7 +73,7 @@ class Spawner:
                     spawner_pid = self._pid
                 if await receive(connection) is not None:
                     return connection
-            except (BrokenPipeError, ConnectionResetError):
+            except BrokenPipeError, ConnectionResetError:
                 pass
             except BaseException:
                 connection.close()
@@ -96,7 +96,7 @@ class Spawner:
         raise RuntimeServiceError("the runtime's spawner process does not read its requests")
 
 
-def resolve(ready: "asyncio.Future[None]") -> None:
+def resolve(ready: asyncio.Future[None]) -> None:
     """Complete a future unless it is done. For callbacks that may fire more than once."""
     if not ready.done():
         ready.set_result(None)

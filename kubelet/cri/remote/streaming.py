@@ -118,7 +118,7 @@ def exit_code(data: bytes) -> int:
         if status.get("reason") == "NonZeroExitCode":
             return next(int(c["message"]) for c in status["details"]["causes"] if c["reason"] == "ExitCode")
         text = str(status["message"])
-    except (orjson.JSONDecodeError, KeyError, TypeError, ValueError, StopIteration):
+    except orjson.JSONDecodeError, KeyError, TypeError, ValueError, StopIteration:
         raise RuntimeServiceError("the container runtime closed the connection without telling how it ended") from None
     for prefix in _PREFIXES:
         text = text.removeprefix(prefix)

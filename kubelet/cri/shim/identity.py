@@ -128,7 +128,7 @@ def read_table(path: str, root: str = "") -> list[list[str]]:
         if not stat.S_ISREG(posix.stat(path).st_mode):
             return []
         fd = posix.open(path, posix.O_RDONLY | posix.O_NONBLOCK | posix.O_CLOEXEC)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
     finally:
         if pinned >= 0:

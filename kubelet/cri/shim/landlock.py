@@ -64,7 +64,7 @@ def _restrict(rules: list[tuple[str, int]], known: int, scopes: int = 0) -> None
     for path, rights in rules:
         try:
             fd = posix.open(path, paths.O_PATH | posix.O_CLOEXEC)
-        except (FileNotFoundError, NotADirectoryError, PermissionError):  # so the process cannot open it either
+        except FileNotFoundError, NotADirectoryError, PermissionError:  # so the process cannot open it either
             continue
         possible = known if stat.S_ISDIR(posix.fstat(fd).st_mode) else known & _OF_FILES
         syscalls.landlock_add_rule(ruleset, fd, rights & possible)

@@ -67,7 +67,7 @@ def _existing(root: str, path: str) -> str:
     """Return the mount point ``path`` pinned, or "" if there is none."""
     try:
         mount_point = paths.by_descriptor(paths.inside(root, path))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return ""
     _locate(root, mount_point, path)
     return mount_point

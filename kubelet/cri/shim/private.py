@@ -65,7 +65,7 @@ def _search(roots: list[str], known: dict[str, _Listing], *, by_package: bool) -
                 is_package = by_package and path.count("/") >= _PACKAGE_DEPTH and not _is_local(path)
                 found = ([], sorted(_search([path], {}, by_package=False)[0])) if is_package else _list(path)
                 listing = (info.st_ctime_ns, *found)
-        except (FileNotFoundError, NotADirectoryError):  # a package is being removed
+        except FileNotFoundError, NotADirectoryError:  # a package is being removed
             continue
         except PermissionError:  # an access control list
             private.add(path)
@@ -98,7 +98,7 @@ def _load(cache: str) -> tuple[float, dict[str, _Listing]]:
     try:
         with open(cache, "rb") as file:
             listed_at, listings = marshal.loads(file.read())
-    except (OSError, EOFError, ValueError, TypeError):
+    except OSError, EOFError, ValueError, TypeError:
         return now, {}
     return (listed_at, listings) if 0 <= now - listed_at < _MAX_AGE_SECONDS else (now, {})
 

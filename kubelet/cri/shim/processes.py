@@ -25,7 +25,7 @@ def start_time(pid: int) -> int:
         with open(f"/proc/{pid}/stat", "rb") as file:
             fields = file.read().rpartition(b")")[2].split()
         return 0 if fields[0] in (b"Z", b"X") else int(fields[_START_TIME_FIELD])
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return 0
 
 

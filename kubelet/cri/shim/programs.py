@@ -48,7 +48,7 @@ def disown(spec: ContainerSpec, trees: dict[str, int]) -> set[str]:
     disowned: set[str] = set()
     try:
         users = posix.open(spec["ownerless"], posix.O_RDONLY | posix.O_CLOEXEC)
-    except (KeyError, OSError):  # there is none, or the spawner has just ended
+    except KeyError, OSError:  # there is none, or the spawner has just ended
         return disowned
     for path, tree in trees.items():
         try:

@@ -87,7 +87,7 @@ def _namespaces_of(pids: list[int]) -> dict[tuple[int, ...], int]:
             is_unchanged = posix.fstat(opened[0]).st_ino == posix.stat(f"/proc/{pid}/ns/user").st_ino
             if is_child and is_unchanged and any(ids) and ids not in namespaces:
                 namespaces[ids] = opened.pop(0)
-        except (OSError, ValueError):  # it has exited, or runs as root in the pod's namespace
+        except OSError, ValueError:  # it has exited, or runs as root in the pod's namespace
             pass
         for fd in opened:
             posix.close(fd)

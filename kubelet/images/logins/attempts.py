@@ -3,7 +3,6 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection
-from typing import TypeVar
 
 from minik8s.api.pullcauses import PullCause
 from minik8s.images.errors import RuntimeServiceError
@@ -11,10 +10,8 @@ from minik8s.kubelet.images.logins import sources
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
-
-async def with_logins(
+async def with_logins[T](
     name: str,
     pull: Callable[[dict[str, str] | None], Awaitable[T]],
     refusals: Collection[PullCause | None] = (PullCause.DENIED,),

@@ -109,7 +109,7 @@ def find(login_files: Sequence[LoginFile], name: str, problems: list[str]) -> It
                 report(f"cannot get the login for {registry} from {error}")
                 login = None
             login = login or _from_file(file, config.get("auths") or {}, name)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             continue
         except (OSError, ValueError, AttributeError, TypeError) as error:
             is_in_closed_folder = not os.path.exists(file.path)  # such as root's /run/containers
@@ -179,7 +179,7 @@ def _run_helper(program: str, server: str) -> dict[str, str] | None:
         fields = gostructs.loads(result.stdout, gostructs.fields("Username", "Secret"))
         user = fields["Username"]
         secret = fields["Secret"]
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         raise _HelperError("its output is not JSON with Username and Secret") from None
     if not secret:
         return None

@@ -84,7 +84,7 @@ def _run(program: Path, config: bytes, environment: dict[str, str]) -> tuple[int
             deadline.cancel()
 
 
-def _kill(process: "subprocess.Popen[bytes]") -> None:
+def _kill(process: subprocess.Popen[bytes]) -> None:
     if process.returncode is None:
         os.killpg(process.pid, signal.SIGKILL)
 

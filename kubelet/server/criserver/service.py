@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import asdict
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import orjson
 from google.protobuf.message import DecodeError
@@ -31,7 +31,6 @@ from minik8s.net.grpc.server import Server, ServerConnection
 from minik8s.net.grpc.status import Code, RpcError
 from minik8s.util.host import du
 
-_Listed = TypeVar("_Listed", criapi.PodSandbox, criapi.Container)
 _MAX_MESSAGE = 16 << 20  # as upstream's clients
 
 
@@ -73,7 +72,9 @@ async def _call(method: Callable[[Any], Awaitable[Any]], request_type: Any, data
     return bytes(response.SerializeToString())
 
 
-def _by_prefix(listed: Iterable[_Listed], prefix: str, noun: str) -> _Listed:
+def _by_prefix[Listed: (criapi.PodSandbox, criapi.Container)](
+    listed: Iterable[Listed], prefix: str, noun: str
+) -> Listed:
     """Return the one entry whose id starts with ``prefix``. Raises NotFound, or RpcError if there are several."""
     found = [each for each in listed if prefix and each.id.startswith(prefix)]
     if len(found) > 1:

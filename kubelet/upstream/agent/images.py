@@ -76,7 +76,7 @@ class LocalImages:
                 await asgi.respond(send, 404)
                 return
             manifest = self._paths.blob(digest).read_bytes()
-        except (OSError, RuntimeServiceError):
+        except OSError, RuntimeServiceError:
             await asgi.respond(send, 503)
             return
         media_type = orjson.loads(manifest).get("mediaType", _OCI_MANIFEST)

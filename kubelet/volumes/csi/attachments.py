@@ -62,6 +62,6 @@ class Attachments:
     async def _read(self, record: VolumeData) -> Object | None:
         try:
             attachment = await self._api.get(record.attachment)
-        except (ApiError, TransportError):
+        except ApiError, TransportError:
             return None
         return None if meta.is_deleting(attachment) else attachment

@@ -27,7 +27,7 @@ _TICK_SECONDS = 10
 class Registered(NamedTuple):
     """A registered driver. ``root`` is the path of the kubelet's root directory as the driver sees it."""
 
-    driver: "Driver"
+    driver: Driver
     root: str
 
 
@@ -71,7 +71,7 @@ class RegistrationHandler:
         log.info("CSI driver %s is registered", info.name)
         self._on_registered()
 
-    async def _update_limit(self, name: str, driver: "Driver") -> None:
+    async def _update_limit(self, name: str, driver: Driver) -> None:
         """Read a driver's volume limit again as often as its CSIDriver says. Upstream: ``csiNodeUpdater``."""
         waited = 0
         delay = _TICK_SECONDS

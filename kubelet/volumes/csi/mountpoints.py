@@ -51,7 +51,7 @@ class MountPoint:
             return VolumeData(data["driver"], data["handle"], data["attachment"])
         except FileNotFoundError:
             return None
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             log.error("cannot read %s: its volume stays mounted", self.folder / _RECORD)
             return None
 
@@ -112,7 +112,7 @@ class MountPoints:
         self._layout.csi.mkdir(mode=0o750, parents=True, exist_ok=True)
 
 
-def _recorded(files: list[Path], target: str) -> Iterator[tuple[MountPoint, VolumeData]]:
+def _recorded(files: Iterator[Path], target: str) -> Iterator[tuple[MountPoint, VolumeData]]:
     for file in sorted(files):
         mount_point = MountPoint(file.parent, target)
         if (record := mount_point.read()) is not None:

@@ -55,7 +55,7 @@ class CSIPlugin:
         self._on_registered = on_registered
 
     @cached_property
-    def _volumes(self) -> "CsiVolumes":
+    def _volumes(self) -> CsiVolumes:
         from minik8s.kubelet.volumes.csi.volumes import CsiVolumes  # noqa: PLC0415
 
         return CsiVolumes(
@@ -63,7 +63,7 @@ class CSIPlugin:
         )
 
     @cached_property
-    def _expander(self) -> "VolumeExpander":
+    def _expander(self) -> VolumeExpander:
         from minik8s.kubelet.volumes.csi.expansion import VolumeExpander  # noqa: PLC0415
 
         return VolumeExpander(self._client, self._volumes, self._record_event)
@@ -75,7 +75,7 @@ class CSIPlugin:
 
     # --- drivers ------------------------------------------------------------------------------------------------
 
-    def drivers(self) -> "RegistrationHandler":
+    def drivers(self) -> RegistrationHandler:
         return self._volumes.drivers
 
     async def close(self) -> None:

@@ -294,7 +294,7 @@ class CsiVolumes:
                     succeeded = False
         return succeeded
 
-    async def _undo(self, mount_point: MountPoint, call: "Coroutine[Any, Any, None]") -> None:
+    async def _undo(self, mount_point: MountPoint, call: Coroutine[Any, Any, None]) -> None:
         """Await an unpublish or unstage call. Raises VolumeError if the volume may still be mounted.
 
         A driver that could not mount a volume, which may not even exist, often refuses to unmount it too.
@@ -315,7 +315,7 @@ def _mount_group(driver: Any, pod: v1.Pod) -> int | None:
     return fs_group(pod) if driver.has_capability("VOLUME_MOUNT_GROUP") else None
 
 
-async def _call_driver(call: "Coroutine[Any, Any, None]") -> None:
+async def _call_driver(call: Coroutine[Any, Any, None]) -> None:
     try:
         await call
     except DriverError as error:

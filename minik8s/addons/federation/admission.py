@@ -106,7 +106,7 @@ class Admission:
         try:
             samples = {"pods": [quota.sample_pod(manifest, meta.uid(template))]}
             samples["persistentvolumeclaims"] = quota.sample_claims(manifest)
-        except (KeyError, TypeError, AttributeError):
+        except KeyError, TypeError, AttributeError:
             return "the overrides left no valid pod template"
         labels = meta.labels(self._hub.namespaces.get(ref.namespace) or {"metadata": {}})
         inputs = (samples, labels, template["metadata"].get("generation"))

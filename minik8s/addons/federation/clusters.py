@@ -154,7 +154,7 @@ class ClusterController:
         finally:
             await connection.close()
 
-    async def _check(self, cluster: Object, connection: "_Connection", streak: Streak, now: float) -> None:
+    async def _check(self, cluster: Object, connection: _Connection, streak: Streak, now: float) -> None:
         """Probe a member once. Unjoin it if that is due, follow it to a new port, and update its status."""
         name = meta.name(cluster)
         if not meta.is_deleting(cluster) and not meta.has_finalizer(cluster, FINALIZER):
@@ -199,7 +199,7 @@ class ClusterController:
             patch = status | ({"kubernetesVersion": version} if version else {})
             await self._hub.clusters.resource.patch(meta.name(cluster), {"status": patch}, subresource="status")
 
-    async def _probe(self, cluster: Object, connection: "_Connection") -> tuple[Object, str]:
+    async def _probe(self, cluster: Object, connection: _Connection) -> tuple[Object, str]:
         """Return a member's Ready condition as of now, and its version if it answered."""
         rejoin = f"run 'mk8s federation join {meta.name(cluster)}' again"
         try:
@@ -217,7 +217,7 @@ class ClusterController:
         except (TransportError, TimeoutError) as error:
             why = str(error) or f"no answer within {_PROBE_TIMEOUT:g} s"
             return condition("Ready", False, "ClusterNotReachable", why), ""
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return condition("Ready", False, "ClusterNotReady", "the endpoint is not a Kubernetes API server"), ""
         if why := self._identity_problem(cluster, member_id):
             return condition("Ready", False, "WrongCluster", why), version

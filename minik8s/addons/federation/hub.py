@@ -29,14 +29,14 @@ class Tasks:
     def __init__(self) -> None:
         self._running: set[asyncio.Task[None]] = set()
 
-    def start(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
+    def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Run ``work`` until it returns, its task is cancelled, or :meth:`stop` is called."""
         task = asyncio.create_task(work)
         self._running.add(task)
         task.add_done_callback(self._done)
         return task
 
-    def _done(self, task: "asyncio.Task[None]") -> None:
+    def _done(self, task: asyncio.Task[None]) -> None:
         self._running.discard(task)
         if not task.cancelled() and task.exception():
             log.error("background task failed", exc_info=task.exception())
@@ -95,7 +95,7 @@ class Hub:
         #: Called with every template that is added, changed or deleted.
         self.on_template: list[Callable[[Object], None]] = []
 
-    async def __aenter__(self) -> "Hub":
+    async def __aenter__(self) -> Hub:
         retries = RetryLog(log, self.client.config.server)
         while not self.id:
             try:

@@ -15,7 +15,7 @@ class Kind(NamedTuple):
     name: str
 
     @classmethod
-    def from_object(cls, typed: Object) -> "Kind":
+    def from_object(cls, typed: Object) -> Kind:
         """Return the kind of anything with ``apiVersion`` and ``kind``: an object, a reference or a selector."""
         return cls(typed["apiVersion"].rpartition("/")[0], typed["kind"])
 
@@ -28,18 +28,18 @@ class Ref(NamedTuple):
     name: str
 
     @classmethod
-    def from_object(cls, obj: Object) -> "Ref":
+    def from_object(cls, obj: Object) -> Ref:
         """Return the reference to an object."""
         return cls(Kind.from_object(obj), meta.namespace(obj), meta.name(obj))
 
     @classmethod
-    def bound_by(cls, binding: Object) -> "Ref":
+    def bound_by(cls, binding: Object) -> Ref:
         """Return the reference to a ResourceBinding's template."""
         resource = binding["spec"]["resource"]
         return cls(Kind.from_object(resource), meta.namespace(binding), resource["name"])
 
     @classmethod
-    def parse(cls, text: str) -> "Ref":
+    def parse(cls, text: str) -> Ref:
         """Parse the string form of a reference."""
         group, kind, namespace, name = text.split("/", 3)
         return cls(Kind(group, kind), namespace, name)

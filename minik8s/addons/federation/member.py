@@ -269,7 +269,7 @@ class Member:
             return live
         try:
             merged = copies.merge(volumes.protect_claims(manifest, live, work.scaled_from), live)
-        except (KeyError, TypeError, AttributeError):
+        except KeyError, TypeError, AttributeError:
             if kind != JOB:
                 raise
             raise _Refused("the overrides left no valid pod template") from None

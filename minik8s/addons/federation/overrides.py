@@ -98,7 +98,7 @@ def _containers(manifest: Object) -> list[Object]:
         spec = (pod_template(manifest) or {"spec": {}})["spec"]
         containers = [*spec.get("initContainers", ()), *spec.get("containers", ())]
         return [container for container in containers if isinstance(container.get("image"), str)]
-    except (KeyError, TypeError, AttributeError):
+    except KeyError, TypeError, AttributeError:
         raise OverrideError("an earlier override left no valid pod template") from None
 
 
@@ -128,7 +128,7 @@ def _check(original: Object, manifest: Object) -> None:
         raise OverrideError("spec must remain a map")
     try:
         has_volumes(manifest)
-    except (KeyError, TypeError, AttributeError):
+    except KeyError, TypeError, AttributeError:
         raise OverrideError("the pod template and its volumes must remain valid") from None
 
 

@@ -42,7 +42,7 @@ class Pins(NamedTuple):
     surplus: int = 0
 
     @classmethod
-    def load(cls, stored: Object) -> "Pins":
+    def load(cls, stored: Object) -> Pins:
         """Convert a binding's ``pinned`` field."""
         return cls(tuple((run["name"], run["replicas"]) for run in stored["order"]), stored.get("surplus", 0))
 

@@ -64,7 +64,7 @@ def context_of(secret: Object | None) -> ssl.SSLContext:
     try:
         certificate = base64.b64decode(data["tls.crt"])
         key = base64.b64decode(data["tls.key"])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise BadSecret("it has no tls.crt and tls.key") from None
     from minik8s.addons.ingress import chain  # noqa: PLC0415
 

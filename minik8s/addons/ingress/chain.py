@@ -15,7 +15,7 @@ def check(certificates: bytes) -> bytes:
     try:
         chain = x509.load_pem_x509_certificates(certificates)
         key = chain[0].public_key()
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise ValueError(
             "tls.crt and tls.key are not a valid certificate and key pair (tls.crt is unreadable)"
         ) from None

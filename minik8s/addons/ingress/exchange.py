@@ -25,7 +25,7 @@ LAST_CHUNK = b"0\r\n\r\n"
 class BackendConnection(Protocol):
     """The interface of a connection to a backend endpoint, as an `Exchange` uses it."""
 
-    def attach(self, exchange: "Exchange") -> None:
+    def attach(self, exchange: Exchange) -> None:
         """Assign this connection to the request ``exchange``, so that incoming data is parsed as its response."""
 
     def write(self, data: bytes) -> None: ...
@@ -51,7 +51,7 @@ class BackendPool(Protocol):
     def take(self, endpoint: Address, tls: bool = False) -> BackendConnection | None:
         """Return an idle connection to the endpoint, or None."""
 
-    def connect(self, endpoint: Address, exchange: "Exchange") -> None:
+    def connect(self, endpoint: Address, exchange: Exchange) -> None:
         """Open a connection to the endpoint, then call the exchange's ``send_on`` or, on failure, ``unreachable``."""
 
 

@@ -7,7 +7,7 @@ path wins, and Exact beats Prefix. On a conflict the oldest Ingress wins, across
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 from urllib.parse import unquote_to_bytes
 
 from minik8s.apimachinery.meta import Object
@@ -24,7 +24,6 @@ _MAX_PATTERN_PATH = 8192
 
 PathTest = Callable[[bytes], object]
 #: What a rule leads to: a :class:`Target`, or a rule with annotations.
-T = TypeVar("T")
 
 
 class Target(NamedTuple):
@@ -42,7 +41,7 @@ class BadPath(ValueError):
 
 
 @dataclass
-class Paths(Generic[T]):
+class Paths[T]:
     """The path rules of one host, each leading to a Service port.
 
     - ``exact``: the Exact paths.
@@ -79,7 +78,7 @@ class Paths(Generic[T]):
         return self.default
 
 
-class Routes(Generic[T]):
+class Routes[T]:
     """The routing table of all Ingresses, with a cache of recent lookups."""
 
     def __init__(self, hosts: dict[bytes, Paths[T]], default: T | None) -> None:
@@ -163,7 +162,7 @@ def build(ingresses: Iterable[Object]) -> tuple[Routes[Target], list[Conflict]]:
     return build_table(by_age(ingresses), lambda ingress, backend, _: target(ingress, backend), {})
 
 
-def build_table(
+def build_table[T](
     ingresses: Sequence[Object],
     leaf: Callable[[Object, Object, str], T],
     ordered: Mapping[bytes, Sequence[tuple[PathTest, T]]],
@@ -192,7 +191,7 @@ def build_table(
     return Routes(builder.hosts, next(filter(None, defaults), None)), builder.conflicts
 
 
-class _TableBuilder(Generic[T]):
+class _TableBuilder[T]:
     """Collects the paths of each host, and the conflicts between Ingresses that define the same one."""
 
     def __init__(

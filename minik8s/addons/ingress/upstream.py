@@ -38,7 +38,7 @@ class Expiring(Protocol):
 class BackendProtocol(asyncio.Protocol):
     """An HTTP/1.1 connection from the proxy to a backend endpoint. It carries one exchange at a time."""
 
-    def __init__(self, pool: "Pool", endpoint: Address, tls: bool = False) -> None:
+    def __init__(self, pool: Pool, endpoint: Address, tls: bool = False) -> None:
         self._pool = pool
         self.endpoint = endpoint
         self.tls = tls

@@ -184,7 +184,7 @@ def _request_problem(data: bytes) -> str | None:
         valid = request.is_signature_valid
     except (ValueError, TypeError) as error:
         return f"asn1: structure error: {error}"
-    except (InvalidSignature, UnsupportedAlgorithm):
+    except InvalidSignature, UnsupportedAlgorithm:
         return "x509: cannot verify signature: algorithm unimplemented"
     if valid:
         return None

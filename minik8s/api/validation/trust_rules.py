@@ -67,17 +67,17 @@ def _anchor_problem(block: Block) -> str:
 
     try:
         is_ca = certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
-    except (ValueError, x509.ExtensionNotFound):
+    except ValueError, x509.ExtensionNotFound:
         is_ca = False
     return "" if is_ca else "does not have the CA bit set"
 
 
-def _parse_certificate(block: Block) -> "Certificate | None":
+def _parse_certificate(block: Block) -> Certificate | None:
     from cryptography import x509  # noqa: PLC0415 - it is large
 
     try:
         return x509.load_der_x509_certificate(base64.b64decode(block.body))
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         return None
 
 
@@ -119,9 +119,9 @@ def _validate_stub_request(encoded: str) -> list[FieldError]:
         request = x509.load_der_x509_csr(data)
         problem = _key_problem(request.public_key())
         valid = request.is_signature_valid
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return [invalid_value(_REQUEST_PATH, OMITTED, "must be a valid PKCS#10 CSR")]
-    except (InvalidSignature, UnsupportedAlgorithm):
+    except InvalidSignature, UnsupportedAlgorithm:
         valid = False
     if problem is not None:
         return [invalid_value(_REQUEST_PATH, *problem)]
@@ -214,7 +214,7 @@ def _issue_problems(status: Object, spec: Object) -> Iterator[FieldError]:
         yield invalid_value(_CHAIN_PATH, chain, "intermediate certificate does not parse as valid X.509")
 
 
-def _time_problems(status: Object, leaf: "Certificate", max_seconds: int) -> Iterator[FieldError]:
+def _time_problems(status: Object, leaf: Certificate, max_seconds: int) -> Iterator[FieldError]:
     """Yield errors where the status' times contradict the leaf certificate, the clock or the request."""
     must_match = "must be present and consistent with the issued certificate"
     for field, detail in (

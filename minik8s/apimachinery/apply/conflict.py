@@ -15,7 +15,7 @@ class Conflicts(Exception):
         self.owners = dict(sorted(owners.items(), key=lambda item: item[0].identifier()))
         super().__init__(_message(self.owners))
 
-    def without(self, allowed: FieldSet) -> "Conflicts | None":
+    def without(self, allowed: FieldSet) -> Conflicts | None:
         """Return the conflicts that remain after ignoring the ``allowed`` fields, or None if there are none."""
         remaining = {manager: fieldset.difference(fields, allowed) for manager, fields in self.owners.items()}
         remaining = {manager: fields for manager, fields in remaining.items() if fields}

@@ -79,7 +79,7 @@ class FieldManager:
         self.zero: Object = decode(schema, {})[0] if schema is not None else {}
         self._shapes = {self.api_version: self.shape}
 
-    def with_converter(self, convert: Converter) -> "FieldManager":
+    def with_converter(self, convert: Converter) -> FieldManager:
         """Return a field manager that differs only in its converter."""
         other = copy.copy(self)
         other.convert = convert
@@ -106,7 +106,7 @@ class FieldManager:
             if self._is_redefined and live is not None:
                 owners = self._reconciled(owners, live)
             owners = self._updated(live or self.zero, new, owners, manager, now)
-        except (ElementError, ManagedFieldsError, ConversionError):
+        except ElementError, ManagedFieldsError, ConversionError:
             return _with_entries(new, [])
         return _with_entries(new, managed.encode(owners))
 
@@ -147,9 +147,7 @@ class FieldManager:
             owners.pop(identity, None)
         return managed.capped(owners)
 
-    def _take_ownership(
-        self, owners: Managed, changes: "_Changes", touched: FieldSet, writer: Manager | None
-    ) -> Managed:
+    def _take_ownership(self, owners: Managed, changes: _Changes, touched: FieldSet, writer: Manager | None) -> Managed:
         """Return ``owners`` with the fields that a write changed or removed taken from every manager except
         ``writer``. Managers left without fields are dropped.
 
@@ -301,7 +299,7 @@ class FieldManager:
                 adapted[manager] = managed.with_fields(owned, reconciled(owned.fields, shape))
         return adapted
 
-    def _check_conflicts(self, owners: Managed, changes: "_Changes", writer: Manager) -> None:
+    def _check_conflicts(self, owners: Managed, changes: _Changes, writer: Manager) -> None:
         """Raise Conflicts if the change touches fields that other managers own."""
         conflicts: dict[Manager, FieldSet] = {}
         for manager, owned in owners.items():

@@ -38,7 +38,7 @@ def owned_by_client(live: Object, api_version: str, shape: Shape) -> FieldSet | 
         validate.check(applied, shape.schema)
         changed, removed = compare(applied, live, shape)
         owned = fields_of(applied, shape)
-    except (orjson.JSONDecodeError, validate.TypedError, ElementError):
+    except orjson.JSONDecodeError, validate.TypedError, ElementError:
         return None  # upstream then reports the conflicts as they are
     return fieldset.difference(fieldset.difference(owned, changed), removed)
 

@@ -58,7 +58,7 @@ class Shape:
         kind = ("leaf", "struct", "map", "keyed list", "set", "deduced")[self.kind]
         return f"<Shape {kind} {self.schema!r}>"
 
-    def child(self, name: str) -> tuple[str, "Shape"]:
+    def child(self, name: str) -> tuple[str, Shape]:
         """Return the path element and shape of a struct field or map entry."""
         declared = self.fields.get(name)
         return declared if declared is not None else ("f:" + name, self.element or DEDUCED)

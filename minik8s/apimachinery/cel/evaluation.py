@@ -128,7 +128,7 @@ class _Builder:
             value = operand(frame)
             try:
                 selected = value[field]
-            except (KeyError, TypeError):
+            except KeyError, TypeError:
                 if isinstance(value, list):
                     list_index(field)  # raises the error for lists
                 raise NoSuchKey(f"no such key: {field}") from None

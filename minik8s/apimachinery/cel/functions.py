@@ -43,7 +43,7 @@ class Overload(NamedTuple):
         return f"{self.name}({', '.join(self.parameters)})"
 
     def accepts(self, types: tuple[type, ...]) -> bool:
-        return len(types) == len(self.parameters) and all(map(_matches, self.parameters, types))
+        return len(types) == len(self.parameters) and all(map(_matches, self.parameters, types, strict=False))
 
 
 def _matches(parameter: str, kind: type) -> bool:

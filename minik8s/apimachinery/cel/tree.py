@@ -69,7 +69,7 @@ class Select(_Located):
     ``identifier`` is the field as it was written. The type checker unescapes ``field``.
     """
 
-    operand: "Node"
+    operand: Node
     field: str
     test: bool
     identifier: str = dataclasses.field(default="", compare=False)
@@ -80,7 +80,7 @@ class Call(_Located):
     """A function call. A receiver is the first argument. ``overloads`` are those that fit the arguments' types."""
 
     function: str
-    arguments: list["Node"]
+    arguments: list[Node]
     is_member: bool = False
     overloads: tuple[Overload, ...] = dataclasses.field(default=(), compare=False)
 
@@ -89,7 +89,7 @@ class Call(_Located):
 class ListOf(_Located):
     """A list literal. Elements whose index is in ``optional`` are omitted if they have no value."""
 
-    elements: list["Node"]
+    elements: list[Node]
     optional: set[int]
 
 
@@ -97,7 +97,7 @@ class ListOf(_Located):
 class MapOf(_Located):
     """A map literal, with entries of (key, value, whether the value is optional)."""
 
-    entries: list[tuple["Node", "Node", bool]]
+    entries: list[tuple[Node, Node, bool]]
 
 
 @dataclass(slots=True)
@@ -105,7 +105,7 @@ class StructOf(_Located):
     """A construction of the object type ``name``, with fields of (name, value, whether the value is optional)."""
 
     name: str
-    fields: list[tuple[str, "Node", bool]]
+    fields: list[tuple[str, Node, bool]]
     field_positions: list[int]
 
 
@@ -124,12 +124,12 @@ class Comprehension(_Located):
 
     variable: str
     second: str
-    range: "Node"
+    range: Node
     accumulator: str
-    start: "Node"
-    condition: "Node"
-    step: "Node"
-    result: "Node"
+    start: Node
+    condition: Node
+    step: Node
+    result: Node
 
 
 Node = Constant | Variable | Select | Call | ListOf | MapOf | StructOf | Comprehension

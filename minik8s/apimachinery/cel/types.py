@@ -21,9 +21,9 @@ class CelType:
     """
 
     name: str
-    parameters: tuple["CelType", ...] = ()
+    parameters: tuple[CelType, ...] = ()
     is_variable: bool = False
-    field_type: Callable[[str], "CelType | None"] | None = field(default=None, compare=False)
+    field_type: Callable[[str], CelType | None] | None = field(default=None, compare=False)
     is_escaped: bool = field(default=False, compare=False)
     size: int = field(default=1, compare=False)
 
@@ -99,7 +99,7 @@ def _is_as_general(one: CelType, other: CelType) -> bool:
         return True
     if one.name != other.name:
         return False
-    return one.name == "type" or all(map(_is_as_general, one.parameters, other.parameters))
+    return one.name == "type" or all(map(_is_as_general, one.parameters, other.parameters, strict=False))
 
 
 class Unifier:
@@ -147,7 +147,7 @@ class Unifier:
         return False
 
     def _are_assignable(self, ones: Sequence[CelType], others: Sequence[CelType]) -> bool:
-        return len(ones) == len(others) and all(map(self._is_assignable, ones, others))
+        return len(ones) == len(others) and all(map(self._is_assignable, ones, others, strict=False))
 
     def _is_assignable(self, one: CelType, other: CelType) -> bool:
         if other.is_variable:

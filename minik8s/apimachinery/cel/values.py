@@ -8,7 +8,7 @@ import math
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
-from typing import Any, TypeVar
+from typing import Any
 
 import orjson
 
@@ -16,8 +16,6 @@ from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.quantity import Quantity
 from minik8s.util.formats import jsonvalue
 from minik8s.util.preemption import checkpoint
-
-T = TypeVar("T")
 
 NO_SUCH_OVERLOAD = "no such overload"
 MAX_INT = (1 << 63) - 1
@@ -85,7 +83,7 @@ class Optional:
         self.value = value
         self.present = present
 
-    def __getitem__(self, key: Any) -> "Optional":
+    def __getitem__(self, key: Any) -> Optional:
         return find(self.value, key) if self.present else NONE
 
 
@@ -130,7 +128,7 @@ class UnorderedList(list[Any]):
         identity = [item.get(key) for key in self.keys] if self.keys and isinstance(item, dict) else item
         return orjson.dumps(identity, default=str, option=orjson.OPT_SORT_KEYS | orjson.OPT_NON_STR_KEYS)
 
-    def joined(self, others: list[Any]) -> "UnorderedList":
+    def joined(self, others: list[Any]) -> UnorderedList:
         """Return the union with ``others``: items with the same key are replaced in place, new items are appended."""
         return UnorderedList([*(self.by_identity(self) | self.by_identity(others)).values()], self.keys)
 
@@ -161,7 +159,7 @@ NAMES: dict[type, str] = {
 _NUMBERS = (int, float, UInt)
 
 
-def named(name: str) -> Callable[[type[T]], type[T]]:
+def named[T](name: str) -> Callable[[type[T]], type[T]]:
     """Return a class decorator that registers the class as the CEL type ``name``."""
 
     def register(cls: type[T]) -> type[T]:

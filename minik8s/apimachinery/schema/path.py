@@ -18,17 +18,17 @@ class Path:
 
     __slots__ = ("_parent", "_step")
 
-    def __init__(self, above: "Path | None" = None, step: str | int = "") -> None:
+    def __init__(self, above: Path | None = None, step: str | int = "") -> None:
         self._parent = above
         self._step = step
 
-    def field(self, name: str) -> "Path":
+    def field(self, name: str) -> Path:
         return Path(self, name)
 
-    def key(self, name: str) -> "Path":
+    def key(self, name: str) -> Path:
         return Path(self, _Key(name))
 
-    def item(self, index: int) -> "Path":
+    def item(self, index: int) -> Path:
         return Path(self, index)
 
     def _steps(self) -> Iterator[str]:

@@ -69,7 +69,7 @@ class Pki:
             self._authorities[name] = self._load_authority(name, common_name) or self._make_authority(name, common_name)
         return self._authorities[name]
 
-    def below(self, folder: str) -> "Pki":
+    def below(self, folder: str) -> Pki:
         """Return a Pki for a subdirectory that signs with the same CAs. The CA keys are not copied there."""
         return Pki(self.folder / folder, self.made, self._authorities, self.validity)
 
@@ -209,7 +209,7 @@ def is_renewal_of(new: x509.Certificate, old: x509.Certificate) -> bool:
     """Return whether a CA has signed ``new`` as a certificate of its own that is valid now, and for longer."""
     try:
         new.verify_directly_issued_by(old)
-    except (InvalidSignature, TypeError, ValueError):
+    except InvalidSignature, TypeError, ValueError:
         return False
     is_same = new.subject == old.subject and new.public_key() == old.public_key()
     return is_same and new.not_valid_before_utc <= _now() and new.not_valid_after_utc > old.not_valid_after_utc

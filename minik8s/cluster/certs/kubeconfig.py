@@ -44,7 +44,7 @@ class Access:
     certificate: str
 
 
-def render(access: Access, pki: "Pki", *, embedded: bool = True) -> dict[str, Any]:
+def render(access: Access, pki: Pki, *, embedded: bool = True) -> dict[str, Any]:
     """Build a kubeconfig. With its client certificate ``embedded`` instead of named, it can be copied elsewhere."""
 
     def encoded(path: Path) -> str:
@@ -226,7 +226,7 @@ def _own_cluster(home: Home) -> dict[str, Any]:
     """Return the cluster entry that was last written for ``home``; empty if there is none."""
     try:
         [entry] = orjson.loads(home.own_kubeconfig.read_bytes())["clusters"]
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return {}
     return dict(entry) if str(entry.get("name")).startswith("mk8s-") else {}
 

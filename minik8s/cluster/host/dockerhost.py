@@ -48,7 +48,7 @@ def _field(file: Path, *path: str) -> str:
     """Read a string from a JSON file; empty when the file or the field is missing."""
     try:
         value: Any = orjson.loads(file.read_bytes().strip() or b"{}")
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return ""
     except (OSError, ValueError) as error:
         raise ClusterError(f"cannot read Docker's configuration {file}: {error}") from None

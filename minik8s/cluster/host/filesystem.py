@@ -16,7 +16,7 @@ import os
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from minik8s.cluster.host import mountns
 from minik8s.cluster.state.home import Home
@@ -24,8 +24,6 @@ from minik8s.cluster.state.spec import MOUNT_NAMESPACES
 from minik8s.util.host import system
 from minik8s.util.linux import mountpoints, syscalls
 from minik8s.util.linux.privileges import has_root
-
-_T = TypeVar("_T")
 
 _PINS = Path(MOUNT_NAMESPACES)
 #: The machine's directories that a node sees. Most are symlinks into /usr, and /usr/local is usually part of it.
@@ -71,10 +69,10 @@ def enter(namespace: str) -> None:
         syscalls.setns(pin.fileno(), syscalls.CLONE_NEWNS)
 
 
-def inside(namespace: str, work: Callable[[], _T]) -> _T:
+def inside[T](namespace: str, work: Callable[[], T]) -> T:
     """Run ``work`` among a node's files, and return its result. It cannot import modules there."""
 
-    def enter_and_work() -> _T:
+    def enter_and_work() -> T:
         enter(namespace)
         return work()
 
@@ -320,7 +318,7 @@ def _pin(descriptor: int, namespace: str) -> None:
     mount(f"/proc/self/fd/{descriptor}", str(pin), flags=syscalls.MS_BIND)
 
 
-def in_thread(work: Callable[[], _T]) -> _T:
+def in_thread[T](work: Callable[[], T]) -> T:
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(work).result()
 

@@ -143,7 +143,7 @@ class Move:
             or self._moved(self._create())
         )
 
-    def _create(self) -> "subprocess.Popen[str] | None":
+    def _create(self) -> subprocess.Popen[str] | None:
         properties = [
             ("Description", "s", f"minik8s cluster {self._home.name}"),
             ("PIDs", "au", "1", str(self._pid)),
@@ -154,10 +154,10 @@ class Move:
         words = [str(len(properties)), *itertools.chain.from_iterable(properties)]
         return self._call("StartTransientUnit", "ssa(sv)a(sa(sv))", self._scope, "fail", *words, "0")
 
-    def _attach(self, unit: str, subgroup: str) -> "subprocess.Popen[str] | None":
+    def _attach(self, unit: str, subgroup: str) -> subprocess.Popen[str] | None:
         return self._call("AttachProcessesToUnit", "ssau", unit, subgroup, "1", str(self._pid))
 
-    def _call(self, *arguments: str) -> "subprocess.Popen[str] | None":
+    def _call(self, *arguments: str) -> subprocess.Popen[str] | None:
         # Not --user: su and sudo -u leave the variables that name the user's bus unset or wrong.
         bus = f"--address=unix:path=/run/user/{self._user}/bus" if self._user else "--system"
         command = ["busctl", bus, f"--timeout={_TIMEOUT}", "call", *_MANAGER, *arguments]
@@ -168,7 +168,7 @@ class Move:
             self._error = f"busctl: {error.strerror}"
             return None
 
-    def _moved(self, call: "subprocess.Popen[str] | None") -> bool:
+    def _moved(self, call: subprocess.Popen[str] | None) -> bool:
         """Wait for a ``busctl`` call and the job that it queued. Return whether the supervisor is now in its unit."""
         if call is None:
             return False

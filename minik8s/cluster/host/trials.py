@@ -129,7 +129,7 @@ def query(nameserver: str) -> str:
     request = os.urandom(2) + _ROOT_QUERY
     try:
         family, *_, address = socket.getaddrinfo(nameserver, 53, flags=socket.AI_NUMERICHOST)[0]
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return "is not an IP address"
     try:
         with socket.socket(family, socket.SOCK_DGRAM) as connection:

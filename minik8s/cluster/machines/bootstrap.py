@@ -85,7 +85,7 @@ async def renew_worker(home: Home, spec: Spec, place: JoinTarget, token: str) ->
         try:
             async with _client_as(client, home, kubelet_client.name) as node:
                 await csr.request_certificate(node, kubelet_client, home.pki, spec.validity)
-        except (ApiError, TransportError, ConfigError, OSError):  # expired, damaged, or of the previous CA
+        except ApiError, TransportError, ConfigError, OSError:  # expired, damaged, or of the previous CA
             await csr.request_certificate(client, kubelet_client, home.pki, spec.validity)
         async with _client_as(client, home, kubelet_client.name) as authenticated:
             for request in remaining:

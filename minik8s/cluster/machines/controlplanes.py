@@ -55,16 +55,16 @@ def parse(config_map: dict[str, Any] | None) -> list[ControlPlane]:
     return [ControlPlane(**{name: entry[name] for name in known if name in entry}) for entry in entries]
 
 
-def informer(informers: "InformerFactory") -> "Informer":
+def informer(informers: InformerFactory) -> Informer:
     """Return the informer of the ConfigMap, for :func:`cached`."""
     return informers.informer("v1", "configmaps", namespace=NAMESPACE, field_selector=f"metadata.name={NAME}")
 
 
-def cached(config_maps: "Informer") -> list[ControlPlane]:
+def cached(config_maps: Informer) -> list[ControlPlane]:
     return parse(config_maps.get(f"{NAMESPACE}/{NAME}"))
 
 
-async def listed(client: "Client") -> list[ControlPlane]:
+async def listed(client: Client) -> list[ControlPlane]:
     """Return the control planes; none before the cluster's first ``mk8s token create``."""
     found = await client.resource("v1", "configmaps").list(NAMESPACE, field_selector=f"metadata.name={NAME}")
     return parse(next(iter(found["items"]), None))
@@ -76,7 +76,7 @@ def config_map(plane: ControlPlane) -> dict[str, Any]:
     return {"metadata": {"name": NAME, "namespace": NAMESPACE}, "data": {plane.name: entry}}
 
 
-async def forget(client: "Client", name: str) -> None:
+async def forget(client: Client, name: str) -> None:
     """Remove a control plane's entry, if it has one."""
     if any(plane.name == name for plane in await listed(client)):
         await client.resource("v1", "configmaps").patch(NAME, {"data": {name: None}}, NAMESPACE)

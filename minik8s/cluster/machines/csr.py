@@ -36,7 +36,7 @@ def needs_renewal(file: Path, now: datetime.datetime) -> bool:
     """Return whether a certificate file is missing, invalid or past 80% of its lifetime."""
     try:
         certificate = x509.load_pem_x509_certificate(file.read_bytes())
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return True
     not_before = certificate.not_valid_before_utc
     lifetime = certificate.not_valid_after_utc - not_before
@@ -58,7 +58,7 @@ def signer_of(request: Request) -> str:
     return "kubernetes.io/kube-apiserver-client" + ("-kubelet" if request.organizations else "")
 
 
-async def request_certificate(client: "Client", request: Request, pki: Path, validity: float = 0.0) -> None:
+async def request_certificate(client: Client, request: Request, pki: Path, validity: float = 0.0) -> None:
     """Generate a key, get it signed through a CSR and write both to ``pki``. Raises ClusterError if the CSR is not
     approved. ``validity`` is the lifetime to ask for, in seconds; 0 leaves it to the signer.
     """

@@ -100,7 +100,7 @@ def _fetch_cluster_info(server: str, tls: ssl.SSLContext | None = None, token: s
         raise ClusterError(f"no cluster answers at {server}: {error_text(error)}") from None
     try:
         data = orjson.loads(body)["data"] if response.status_code == 200 else None
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         data = None
     return data if isinstance(data, dict) else None
 
@@ -111,7 +111,7 @@ def authority(info: Mapping[str, str], token: str, pins: Iterable[str]) -> bytes
     try:
         encoded = orjson.loads(content)["clusters"][0]["cluster"]["certificate-authority-data"]
         certificates = x509.load_pem_x509_certificates(base64.b64decode(encoded))
-    except (ValueError, KeyError, TypeError, IndexError):
+    except ValueError, KeyError, TypeError, IndexError:
         raise ClusterError("the server's cluster-info is not that of a minik8s cluster") from None
     pinned = {text.lower() for text in pins}
     trusted = [certificate for certificate in certificates if pin(certificate) in pinned]

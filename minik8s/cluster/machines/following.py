@@ -202,7 +202,7 @@ class _SettingsFollower:
                 _give_way()
             try:
                 await asyncio.to_thread(_adopt, self._home, spec, shared)
-            except (ClusterError, OSError):
+            except ClusterError, OSError:
                 with contextlib.suppress(ApiError, TransportError):
                     await adoption.report(self._client, spec, adoption.REFUSED + sharedsettings.digest(shared))
                 raise

@@ -84,7 +84,7 @@ async def listed(client: Client) -> list[Archive]:
             try:
                 entry = orjson.loads(text)
                 archives.append(Archive(key, entry["names"], entry["tag"], entry["on_host"]))
-            except (ValueError, LookupError, TypeError):
+            except ValueError, LookupError, TypeError:
                 raise ClusterError(f"{key} in the ConfigMap {_NAMESPACE}/{NAME} is invalid: remove it") from None
     return archives
 

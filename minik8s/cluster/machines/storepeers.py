@@ -79,7 +79,7 @@ async def _post(home: Home, url: str, path: str, body: dict[str, str]) -> dict[s
     try:
         async with asyncio.timeout(_TIMEOUT), store.client(home, url) as client:
             return dict(await client.json("POST", path, body=body))
-    except (ApiError, TransportError, ConfigError, OSError):  # `up` replaces damaged certificates only after this
+    except ApiError, TransportError, ConfigError, OSError:  # `up` replaces damaged certificates only after this
         return None
 
 

@@ -48,7 +48,7 @@ def decrypt(key: str, sealed: str) -> bytes | None:
     try:
         raw = base64.b64decode(sealed)
         return AESGCM(bytes.fromhex(key)).decrypt(raw[:_NONCE_BYTES], raw[_NONCE_BYTES:], None)
-    except (ValueError, InvalidTag):
+    except ValueError, InvalidTag:
         return None
 
 

@@ -80,7 +80,7 @@ class FaultClient:
                 return await client.json(method, f"/debug/faults{path}", body=body)
 
         paths_by_server = [paths] * len(self._configs) if isinstance(paths, str) else paths
-        return await asyncio.gather(*map(send, self._configs, paths_by_server))
+        return await asyncio.gather(*map(send, self._configs, paths_by_server, strict=False))
 
 
 def summarize(faults: Sequence[InjectedFault], total: int, seed: int) -> str:

@@ -76,7 +76,7 @@ async def is_serving(client: Client, plane: controlplanes.ControlPlane) -> bool:
     try:
         async with asyncio.timeout(_TIMEOUT), Client(client.config._replace(server=plane.server)) as direct:
             await direct.request("GET", "/readyz")
-    except (ApiError, TransportError, TimeoutError):
+    except ApiError, TransportError, TimeoutError:
         return False
     return True
 
@@ -126,7 +126,7 @@ async def _awaited_servers(home: Home, spec: Spec) -> str:
             return error.code >= 500
         except (TransportError, TimeoutError) as error:
             return not isinstance(error.__cause__, ssl.SSLError)
-        except (ConfigError, ssl.SSLError):
+        except ConfigError, ssl.SSLError:
             pass
         return False
 

@@ -2,17 +2,14 @@
 
 import contextlib
 from collections.abc import Callable
-from typing import TypeVar
 
 from minik8s.cluster.host.networking import rootless
 from minik8s.cluster.state.home import Home
 from minik8s.util.host import system
 from minik8s.util.linux.privileges import has_root
 
-_T = TypeVar("_T")
 
-
-def with_pod_owners(home: Home, work: Callable[[], _T], *, is_rootless: bool | None = None, member: int = 0) -> _T:
+def with_pod_owners[T](home: Home, work: Callable[[], T], *, is_rootless: bool | None = None, member: int = 0) -> T:
     """Run ``work``; for a rootless cluster, in the user namespace in which the files of its pods' users are ours.
 
     ``is_rootless`` is None if the cluster's spec is not at hand. ``member`` is as for ``rootless.inside``.

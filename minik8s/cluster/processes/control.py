@@ -61,12 +61,12 @@ def _log_ending(home: Home) -> str:
 
 
 #: Supervisors that this process started and has not reaped, by cluster directory.
-_started: dict[Path, "subprocess.Popen[bytes]"] = {}
+_started: dict[Path, subprocess.Popen[bytes]] = {}
 #: Their unfinished moves into a systemd scope.
 _moves: dict[Path, scope.Move] = {}
 
 
-def start_supervisor(home: Home, module: str = "minik8s.cluster.supervisor") -> "subprocess.Popen[bytes]":
+def start_supervisor(home: Home, module: str = "minik8s.cluster.supervisor") -> subprocess.Popen[bytes]:
     """Start a supervisor in the background. It opens its control socket and waits for ``reload``."""
     descriptor = os.open(home.log("supervisor"), os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
     try:
@@ -118,7 +118,7 @@ def environment() -> dict[str, str]:
     return environment
 
 
-def await_supervisor(home: Home, process: "subprocess.Popen[bytes] | None", seconds: float = TIMEOUT) -> str:
+def await_supervisor(home: Home, process: subprocess.Popen[bytes] | None, seconds: float = TIMEOUT) -> str:
     """Wait until the supervisor accepts connections and is in its systemd scope. Raises ClusterError if it does not
     start.
 

@@ -112,7 +112,7 @@ def _known_flags(flag_sets: FlagSets) -> dict[str, set[str]]:
     return known
 
 
-def _start_help(component: str, arguments: list[str]) -> "subprocess.Popen[str]":
+def _start_help(component: str, arguments: list[str]) -> subprocess.Popen[str]:
     return subprocess.Popen(
         [sys.executable, "-P", "-m", MODULES[component], *arguments, "--help"],
         stdout=subprocess.PIPE,

@@ -73,7 +73,7 @@ class Successor:
             os.kill(self.pid, signal.SIGKILL)
         os.waitpid(self.pid, 0)
 
-    def __enter__(self) -> "Successor":
+    def __enter__(self) -> Successor:
         return self
 
     def __exit__(

@@ -50,7 +50,7 @@ def _predates_0_7(home: Home, record: pidfile.Record) -> bool:
 def _handled_signals(pid: int) -> set[int]:
     try:
         found = re.search(rb"^SigCgt:\s*(\w+)", Path(f"/proc/{pid}/status").read_bytes(), re.MULTILINE)
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return set()
     mask = int(found[1], 16) if found else 0
     return {number for number in signal.Signals if mask >> (number - 1) & 1}

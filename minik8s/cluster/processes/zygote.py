@@ -310,7 +310,7 @@ def set_title(module: str, name: str) -> None:
         Path("/proc/self/comm").write_text(name[:15])
         fields = Path("/proc/self/stat").read_text().rpartition(")")[2].split()
         start, end = map(int, fields[_ARGUMENT_BOUNDS])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return
     if not 0 < start < end:
         return

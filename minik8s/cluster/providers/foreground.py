@@ -88,7 +88,7 @@ def supervised(home: Home, name: str, debug_port: int) -> Iterator[Foreground]:
             connection.sendall(orjson.dumps({"do": "foreground", "name": name, "debug_port": debug_port}) + b"\n")
             with connection.makefile("rb") as lines:
                 reply = orjson.loads(lines.readline())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             raise ClusterError(f"the supervisor does not answer; run: mk8s up --name {home.name}") from None
         if "command" not in reply:
             raise ClusterError(reply.get("refusal", f"the supervisor is too old; run: mk8s upgrade --name {home.name}"))

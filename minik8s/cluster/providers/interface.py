@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.options import UpOptions
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from minik8s.cluster.providers.usage import Usage
     from minik8s.kubeclient import Client
 
-_T = TypeVar("_T")
 
 RUNNING = "running"
 PAUSED = "paused"
@@ -93,7 +92,7 @@ class Startup:
     launched: bool = False
     changed: bool = True
     #: The host checks that failed, by name.
-    findings: "dict[str, Finding]" = field(default_factory=dict)
+    findings: dict[str, Finding] = field(default_factory=dict)
 
 
 class Action(NamedTuple):
@@ -183,7 +182,7 @@ class Handle(ABC):
         if not self.is_running():
             raise ClusterError(f"cluster {self.home.name} is not running; start it with: {self.start_command}")
 
-    def in_network(self, work: Callable[[], _T]) -> _T:
+    def in_network[T](self, work: Callable[[], T]) -> T:
         """Run ``work`` where the components' addresses can be reached. That may be in a fork."""
         return work()
 
@@ -202,11 +201,11 @@ class Lifecycle(Handle):
     def launch(self, startup: Startup, *, is_running: bool) -> Launch:
         """Return the actions that start the missing components, and run none."""
 
-    async def install_addons(self, client: "Client", progress: Progress) -> None:
+    async def install_addons(self, client: Client, progress: Progress) -> None:
         """Create the objects of the components that run in pods, if any. Called once the API server answers."""
 
     async def await_addons(
-        self, client: "Client", began: float, alive: set[str], deadline: "Deadline", progress: Progress
+        self, client: Client, began: float, alive: set[str], deadline: Deadline, progress: Progress
     ) -> None:
         """Wait for those pods. Each must have started since ``began``, unless its kubelet is in ``alive``."""
 
@@ -223,7 +222,7 @@ class Lifecycle(Handle):
     def distribute_credentials(self) -> None:
         """Copy renewed certificates to the components that cannot read them in ``home``."""
 
-    def edits(self, facts: dict[str, Any], progress: Progress) -> "Edits | None":
+    def edits(self, facts: dict[str, Any], progress: Progress) -> Edits | None:
         """Return the edits of an orchestrator's files; None without one. ``facts`` outlive an interrupted attempt."""
         return None
 
@@ -364,7 +363,7 @@ class Data(ABC):
     def make_room(self) -> None:
         """Delete the members' ballast if their disk is too full for :meth:`run_beside_data`."""
 
-    def usage_elsewhere(self) -> "Usage | None":
+    def usage_elsewhere(self) -> Usage | None:
         """Measure the cluster's data if they are not in ``home``. This needs no free byte."""
         return None
 

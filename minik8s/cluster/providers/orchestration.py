@@ -34,7 +34,7 @@ class Orchestrator(ABC):
 
     @abstractmethod
     def configure(
-        self, options: UpOptions, config: "Cluster", folder: Path, *, has_image: bool
+        self, options: UpOptions, config: Cluster, folder: Path, *, has_image: bool
     ) -> tuple[UpOptions, list[str]]:
         """Return ``options`` filled in from the cluster file in ``folder``, and notes on what works differently.
 
@@ -42,11 +42,11 @@ class Orchestrator(ABC):
         """
 
     @abstractmethod
-    def restore(self, file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> "Restore":
+    def restore(self, file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> Restore:
         """Return the restore of a backup, whose header has this ``shape`` from :meth:`Volumes.backup_header`."""
 
     @abstractmethod
-    def volumes(self, home: Home) -> "Volumes":
+    def volumes(self, home: Home) -> Volumes:
         """Return the volumes that make up ``home``. Call beside them."""
 
 

@@ -34,7 +34,7 @@ DOCKER_WITHOUT_ROOT = (
 )
 
 
-def choose(options: UpOptions, stored: Spec | None, progress: Progress) -> "Orchestrator | None":
+def choose(options: UpOptions, stored: Spec | None, progress: Progress) -> Orchestrator | None:
     """Choose as before, as asked, or by where the cluster's pods can run. Raises ClusterError."""
     if options.provider not in (None, _SUPERVISOR, _COMPOSE):
         raise ClusterError(f"--provider {options.provider}: use supervisor or compose")
@@ -50,13 +50,13 @@ def choose(options: UpOptions, stored: Spec | None, progress: Progress) -> "Orch
     return _compose()
 
 
-def requested(options: UpOptions, stored: Spec | None) -> "Orchestrator | None":
+def requested(options: UpOptions, stored: Spec | None) -> Orchestrator | None:
     """Choose as before or as asked, whatever this machine can do."""
     provider = _provider_of(stored) if stored else options.provider
     return _compose() if provider == _COMPOSE else None
 
 
-def found_in(home: Home) -> "Orchestrator | None":
+def found_in(home: Home) -> Orchestrator | None:
     """Choose by the cluster's files, without its spec, which may be damaged."""
     return _compose() if (home.path / "compose").is_dir() or home.clone else None
 
@@ -84,7 +84,7 @@ def require_free_name(home: Home) -> None:
 
 def restore_elsewhere(
     file: Path, header: dict[str, Any], home: Home, progress: Progress, *, replace: bool
-) -> "Restore | None":
+) -> Restore | None:
     """Return the restore of a backup with this ``header``, if it belongs in volumes that this process does not have."""
     shape = header.get(_COMPOSE)
     if not shape and not home.exists() and CLONE_VARIABLE in os.environ:
@@ -94,7 +94,7 @@ def restore_elsewhere(
     return _compose().restore(file, shape, home, progress, replace=replace)
 
 
-def mounted_volumes(home: Home) -> "Volumes | None":
+def mounted_volumes(home: Home) -> Volumes | None:
     """Return the volumes that make up ``home``, if this process runs beside them."""
     if selection.TOOLBOX_VARIABLE not in os.environ:
         return None
@@ -125,7 +125,7 @@ def _provider_of(spec: Spec) -> str:
     return _COMPOSE if isinstance(spec.layout, Compose) else _SUPERVISOR
 
 
-def _compose() -> "Orchestrator":
+def _compose() -> Orchestrator:
     from minik8s.cluster.providers.compose.orchestrator import ComposeOrchestrator  # noqa: PLC0415
 
     return ComposeOrchestrator()

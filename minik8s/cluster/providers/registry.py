@@ -66,7 +66,7 @@ def provider_for(home: Home, spec: Spec) -> Provider:
     return SupervisedProvider(home, spec)
 
 
-def compose_provider(home: Home, spec: Spec | None) -> "ComposeProvider":
+def compose_provider(home: Home, spec: Spec | None) -> ComposeProvider:
     """Return the provider of a Compose cluster; without a ``spec``, of the clone's."""
     from minik8s.cluster.providers.compose.provider import ComposeProvider  # noqa: PLC0415
 

@@ -69,13 +69,13 @@ def _delete_nftables_tables(namespace: str) -> None:
             netlink.delete_tables(["kube-proxy"])
 
 
-async def create_additions(objects: "list[Object]", client: "Client") -> None:
+async def create_additions(objects: list[Object], client: Client) -> None:
     """Create the objects of :func:`additions`.
 
     A cluster that has the last of them is not new, and keeps what it has: a deleted class stays deleted.
     """
 
-    def api(obj: "Object") -> ResourceClient:
+    def api(obj: Object) -> ResourceClient:
         return client.resource(obj["apiVersion"], _PLURALS.get(obj["kind"], f"{obj['kind'].lower()}s"))
 
     last = objects[-1]
@@ -90,7 +90,7 @@ async def create_additions(objects: "list[Object]", client: "Client") -> None:
                 raise
 
 
-async def additions(spec: Spec) -> "list[Object]":
+async def additions(spec: Spec) -> list[Object]:
     """Return the objects that our API server adds to a new cluster, and kube-apiserver does not."""
     command = (sys.executable, "-P", "-m", "minik8s.apiserver.poststarthooks.additions", "standard", spec.dns_address)
     result = await programs.run_async(command, env=control.environment())

@@ -206,7 +206,7 @@ def _await_forks(home: Home) -> None:
 
 def start_removing_pods(
     spec: Spec, home: Home, nodes: list[str], *, even_if_gone: bool = False
-) -> "dict[str, subprocess.Popen[str]]":
+) -> dict[str, subprocess.Popen[str]]:
     """Start a clean-up process for each node, which removes its pods' containers, mounts, cgroups and namespaces.
 
     Return the running processes by node name, for :func:`wait_for_pod_removal`.
@@ -235,7 +235,7 @@ def start_removing_pods(
     }
 
 
-def wait_for_pod_removal(removing: "dict[str, subprocess.Popen[str]]") -> list[str]:
+def wait_for_pod_removal(removing: dict[str, subprocess.Popen[str]]) -> list[str]:
     """Wait for the processes of :func:`start_removing_pods` and return their error messages."""
     problems = []
     for node, process in removing.items():

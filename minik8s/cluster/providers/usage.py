@@ -39,7 +39,7 @@ class Room(NamedTuple):
     inodes: int
 
     @classmethod
-    def of(cls, path: Path) -> "Room":
+    def of(cls, path: Path) -> Room:
         disk = os.statvfs(path)
         return cls(disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize, disk.f_favail, disk.f_files)
 

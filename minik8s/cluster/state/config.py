@@ -190,21 +190,21 @@ class ClusterConfig(_Sparse):
         elif not keeps_address:
             del self.store_address
 
-    def __or__(self, other: "ClusterConfig") -> "ClusterConfig":
+    def __or__(self, other: ClusterConfig) -> ClusterConfig:
         """Return a new configuration, in which each setting that ``other`` gives replaces this one's."""
         return ClusterConfig(**vars(self) | vars(other))
 
-    def copy(self) -> "ClusterConfig":
+    def copy(self) -> ClusterConfig:
         return ClusterConfig(**vars(self))
 
-    def only(self, names: Iterable[str]) -> "ClusterConfig":
+    def only(self, names: Iterable[str]) -> ClusterConfig:
         """Return a new configuration with those of the named settings that are given."""
         return ClusterConfig(**{name: getattr(self, name) for name in names if name in self})
 
     # -- the stored form --
 
     @staticmethod
-    def load(stored: Mapping[str, Any]) -> "ClusterConfig":
+    def load(stored: Mapping[str, Any]) -> ClusterConfig:
         config = ClusterConfig(**{_NAMES[key]: value for key, value in stored.items() if key in _NAMES})
         if config.published:
             config.published = _load_published(stored["published"], stored.get(_BALANCED, []))

@@ -75,7 +75,7 @@ class Home:
         self._may_be_a_clone = may_be_a_clone and name == COMPOSE
 
     @classmethod
-    def at(cls, path: str | Path) -> "Home":
+    def at(cls, path: str | Path) -> Home:
         """Return the Home for a cluster directory given by its full path."""
         folder = Path(path)
         return cls(folder.name, folder.parent)
@@ -157,7 +157,7 @@ class Home:
         """Return whether the cluster has a directory. A clone's has none, whatever else is at ``path``."""
         return self.path.exists() and not self.clone
 
-    def directory_only(self) -> "Home":
+    def directory_only(self) -> Home:
         """Return a Home that stands for what is in the directory, even if that is nothing, and never for a clone."""
         return Home(self.name, self.path.parent, may_be_a_clone=False)
 

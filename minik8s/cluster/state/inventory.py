@@ -111,7 +111,7 @@ def record(home: Home) -> None:
 def _read_record(home: Home) -> dict[str, Any]:
     try:
         return dict(json.loads((home.path / INVENTORY).read_bytes()))
-    except (FileNotFoundError, ValueError, TypeError):
+    except FileNotFoundError, ValueError, TypeError:
         return {}
 
 

@@ -24,18 +24,18 @@ SUBNET_RESERVATIONS = "/run/mk8s-subnets"
 _SUPERVISOR_MODULES = {b"minik8s.cluster.supervisor", b"minik8s.cluster.machines.supervisor"}
 
 
-def former(directory: "str | os.PathLike[str]") -> str:
+def former(directory: str | os.PathLike[str]) -> str:
     """Return the other path at which the cluster in ``directory`` last ran; empty if it ran here or that is unknown."""
     location = _last_location(directory)
     return "" if _is_same(location, directory) else location
 
 
-def is_known(directory: "str | os.PathLike[str]") -> bool:
+def is_known(directory: str | os.PathLike[str]) -> bool:
     """Return whether it is known where the cluster last ran. If not, ``directory`` may be an unrecognized copy."""
     return bool(_last_location(directory))
 
 
-def _last_location(directory: "str | os.PathLike[str]") -> str:
+def _last_location(directory: str | os.PathLike[str]) -> str:
     recorded = _recorded(directory)
     if _is_same(recorded, directory):
         return recorded
@@ -45,7 +45,7 @@ def _last_location(directory: "str | os.PathLike[str]") -> str:
     return recorded or named or _with_same_identity(directory)
 
 
-def original(directory: "str | os.PathLike[str]") -> str:
+def original(directory: str | os.PathLike[str]) -> str:
     """Return the directory of the cluster that ``directory`` is a copy of; empty unless it is a copy that never ran."""
     path = former(directory)
     if not path:
@@ -59,20 +59,20 @@ def original(directory: "str | os.PathLike[str]") -> str:
     return path
 
 
-def _is_same(path: str, directory: "str | os.PathLike[str]") -> bool:
+def _is_same(path: str, directory: str | os.PathLike[str]) -> bool:
     try:
         return os.path.samefile(path, directory)
     except OSError:
         return False
 
 
-def _recorded(directory: "str | os.PathLike[str]") -> str:
+def _recorded(directory: str | os.PathLike[str]) -> str:
     path = os.fsdecode(read_or_empty(os.path.join(directory, LOCATION)))
     is_whole = path.startswith("/") and path.endswith("\n") and "\0" not in path
     return path.removesuffix("\n") if is_whole else ""
 
 
-def _named_by_pid_files(directory: "str | os.PathLike[str]") -> str:
+def _named_by_pid_files(directory: str | os.PathLike[str]) -> str:
     """Return the directory in the components' command lines; empty for a cluster that was stopped in order."""
     run = os.path.join(directory, "run")
     for name in _list(run):
@@ -86,7 +86,7 @@ def _named_by_pid_files(directory: "str | os.PathLike[str]") -> str:
     return ""
 
 
-def _with_same_identity(directory: "str | os.PathLike[str]") -> str:
+def _with_same_identity(directory: str | os.PathLike[str]) -> str:
     """Return the directory, perhaps this one, by which the machine knows a cluster with the same CA and API port.
 
     That is a running supervisor's, the one that has reserved the subnet, or the neighbour whose name is in the spec.
@@ -105,14 +105,14 @@ def _with_same_identity(directory: "str | os.PathLike[str]") -> str:
     return next((candidate for candidate in candidates if _identity(candidate) == identity), "")
 
 
-def _identity(directory: "str | os.PathLike[str]") -> "tuple[bytes, int | None] | None":
+def _identity(directory: str | os.PathLike[str]) -> tuple[bytes, int | None] | None:
     """Return a cluster's CA certificate and API port, which decide where its kubeconfig leads; None without them."""
     authority = read_or_empty(os.path.join(directory, "pki", "ca.crt"))
     ports = _read_spec(directory).get("ports") if authority else None
     return (authority, ports.get("apiserver-0")) if isinstance(ports, dict) else None
 
 
-def _read_spec(directory: "str | os.PathLike[str]") -> "dict[str, Any]":
+def _read_spec(directory: str | os.PathLike[str]) -> dict[str, Any]:
     return next(filter(None, (_read_json(os.path.join(directory, name)) for name in roots.SPEC_FILES)), {})
 
 
@@ -140,7 +140,7 @@ def read_or_empty(path: str) -> bytes:
         return b""
 
 
-def _read_json(path: str) -> "dict[str, Any]":
+def _read_json(path: str) -> dict[str, Any]:
     """Return the JSON object in a file; an empty one if the file is missing or damaged."""
     try:
         content = json.loads(read_or_empty(path))

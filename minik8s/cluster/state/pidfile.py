@@ -93,5 +93,5 @@ def load(path: Path | str) -> Record | None:
         stored = orjson.loads(path.read_bytes())
         known_fields = [item.name for item in fields(Record) if item.name in stored]  # a newer version may add some
         return Record(**{name: stored[name] for name in known_fields})
-    except (OSError, TypeError, orjson.JSONDecodeError):
+    except OSError, TypeError, orjson.JSONDecodeError:
         return None

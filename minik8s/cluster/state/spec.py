@@ -101,11 +101,11 @@ class Spec:
         return replace(self, network=network)
 
     @classmethod
-    def load(cls, home: Home) -> "Spec":
-        def decode(data: bytes) -> "Spec":
+    def load(cls, home: Home) -> Spec:
+        def decode(data: bytes) -> Spec:
             try:
                 return cls.from_dict(orjson.loads(data))
-            except (ValueError, TypeError, KeyError, AttributeError):
+            except ValueError, TypeError, KeyError, AttributeError:
                 if home.is_marked():
                     raise
                 raise ClusterError(f"{home.spec_file} is not a cluster's: move it, or choose another --name") from None

@@ -134,7 +134,7 @@ class Protocol(HttpToolsProtocol):
         self._expects_request_line = True
         super().on_message_complete()
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes) -> None:  # type: ignore[override]  # a transport passes only bytes
         if self._refused:
             return
         if self._upgrading:

@@ -116,7 +116,7 @@ class Span:
         headers = {"traceparent": f"00-{self.trace_id}-{self.span_id}-01"}
         return {**headers, "tracestate": self._state} if self._state else headers
 
-    def child(self, name: str, summary: str, source: object, kind: str = "internal") -> "Span":
+    def child(self, name: str, summary: str, source: object, kind: str = "internal") -> Span:
         """Start a span with this one as its parent."""
         self._keep()
         child = Span(
@@ -128,8 +128,8 @@ class Span:
         return child
 
     def consumer(
-        self, name: str, summary: str, source: object, others: "list[Span]", on_error: Callable[[], None]
-    ) -> "Span":
+        self, name: str, summary: str, source: object, others: list[Span], on_error: Callable[[], None]
+    ) -> Span:
         """Start the span of queued work that this span asked for. ``others`` asked for it too, and become links.
 
         ``on_error`` is called inside the new span if the work raises an exception.
@@ -151,7 +151,7 @@ class Span:
         finally:
             tracehooks.current.reset(token)
 
-    def __enter__(self) -> "Span":
+    def __enter__(self) -> Span:
         self._outer = tracehooks.current.get()
         tracehooks.current.set(self)
         return self

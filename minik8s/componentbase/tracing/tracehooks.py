@@ -24,17 +24,17 @@ if TYPE_CHECKING:
         @property
         def expired(self) -> bool: ...
         def headers(self) -> dict[str, str]: ...
-        def child(self, name: str, summary: str, source: object, kind: str = ...) -> "Scope": ...
+        def child(self, name: str, summary: str, source: object, kind: str = ...) -> Scope: ...
         def consumer(
             self, name: str, summary: str, source: object, others: list[Any], on_error: Callable[[], None]
-        ) -> "Scope": ...
+        ) -> Scope: ...
         def end(self, at: int | None = ...) -> None: ...
         def continued(self) -> AbstractContextManager[object]: ...
 
     Scope = AbstractContextManager[OpenSpan | None]
 
 #: The innermost span of this task. It may have ended: tasks and timers inherit the context that created them.
-current: "ContextVar[OpenSpan | None]" = ContextVar("span", default=None)
+current: ContextVar[OpenSpan | None] = ContextVar("span", default=None)
 #: The node that this component runs on, for components whose credentials do not name it.
 node_name: ContextVar[str] = ContextVar("node name", default="")
 
@@ -43,13 +43,13 @@ _UNTRACED = nullcontext()
 _MAX_CAUSES = 8
 
 
-def active() -> "OpenSpan | None":
+def active() -> OpenSpan | None:
     """Return the span of the work in progress, or None if it is not traced."""
     span = current.get()
     return None if span is None or span.ended else span
 
 
-def span(name: str, summary: str, source: object, kind: str = "internal") -> "Scope":
+def span(name: str, summary: str, source: object, kind: str = "internal") -> Scope:
     """Return a context manager that records a child of the active span, and yields it; or None if there is none.
 
     ``source`` is the function, or the name of the module, that does the work. ``kind`` is ``client`` for a call that
@@ -114,7 +114,7 @@ class Causes:
             self._waiting.pop(key, None)
             self._waiting = self._waiting or None
 
-    def resume(self, key: Hashable, name: str, source: object, summary: str = "") -> "Scope":
+    def resume(self, key: Hashable, name: str, source: object, summary: str = "") -> Scope:
         """Return a context manager that records the work on ``key``, and yields its span; or None if it has no cause.
 
         The latest cause is the span's parent, and the others are its links. If the work raises an exception, its

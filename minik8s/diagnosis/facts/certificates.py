@@ -37,7 +37,7 @@ def defect(secret: Object, hosts: Sequence[str], now: float, *, typed: bool) -> 
         key = serialization.load_pem_private_key(pem, None, unsafe_skip_rsa_key_validation=True)
         is_pair = key.public_key() == leaf.public_key()
         alternatives = [e.value for e in leaf.extensions if isinstance(e.value, x509.SubjectAlternativeName)]
-    except (ValueError, TypeError, UnsupportedAlgorithm, x509.DuplicateExtension, x509.InvalidVersion):
+    except ValueError, TypeError, UnsupportedAlgorithm, x509.DuplicateExtension, x509.InvalidVersion:
         how = "tls.crt and tls.key must be unencrypted PEM, base64-encoded once"
         return Defect("InvalidCertificate", f"is not a certificate with its key: {how}")
     if not is_pair:
@@ -62,14 +62,14 @@ def signs(bundle: str, secret: Object) -> bool | None:
     try:
         chain = x509.load_pem_x509_certificates(base64.b64decode(secret["data"]["tls.crt"]))
         authorities = x509.load_pem_x509_certificates(base64.b64decode(bundle))
-    except (KeyError, ValueError, x509.InvalidVersion):
+    except KeyError, ValueError, x509.InvalidVersion:
         return None
     for certificate in chain:
         for authority in authorities:
             try:
                 if certificate != authority:
                     certificate.verify_directly_issued_by(authority)
-            except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+            except ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm:
                 continue
             return True
     return False

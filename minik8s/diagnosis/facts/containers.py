@@ -400,13 +400,13 @@ class Container(Vertex):
         return is_service != any(map(logs.is_unresolved, clear)) and not names.is_local(address.host)
 
     @cached_property
-    def servers(self) -> list["Container"]:
+    def servers(self) -> list[Container]:
         """The containers behind the Services that its trouble may come from, one pod of each."""
         targets = [edge.target for edge in self.calls if edge.relation is Relation.DEPENDS]
         services = [each.service for each in targets if isinstance(each, calls.Call) and each.service]
         return [server for service in services for server in self._behind(service)]
 
-    def is_failing_at(self, server: "Container") -> bool:
+    def is_failing_at(self, server: Container) -> bool:
         """Return whether its errors are about one of its :attr:`servers`: they name it, or it calls nothing else."""
         targets = [edge.target for edge in self.calls if not edge.is_guess or len(self.calls) == 1]
         return any(
@@ -414,7 +414,7 @@ class Container(Vertex):
         )
 
     @cached_property
-    def slow_server(self) -> "Container | None":
+    def slow_server(self) -> Container | None:
         """The container behind a Service that, according to its log, does not answer in time."""
         timeouts = " ".join(filter(logs.is_timeout, self.errors)).lower()
         for address in self.addresses:
@@ -423,11 +423,11 @@ class Container(Vertex):
                 return servers[0]
         return None
 
-    def _behind(self, service: Object) -> list["Container"]:
+    def _behind(self, service: Object) -> list[Container]:
         return self.of_first(self.facts, network.Backends.at(self.facts, service).pods or [])
 
     @staticmethod
-    def of_first(facts: Facts, pods: list[Object]) -> list["Container"]:
+    def of_first(facts: Facts, pods: list[Object]) -> list[Container]:
         """Return the containers of the first of some pods, which stands for the rest."""
         return [Container.at(facts, pod, spec["name"]) for pod in pods[:1] for spec in pod["spec"]["containers"]]
 

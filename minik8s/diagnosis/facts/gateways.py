@@ -176,7 +176,7 @@ class HTTPRoute(Router):
         return [Link(ref, "parentRefs names", "spec.parentRefs", "route") for ref in refs]
 
     @property
-    def gateways(self) -> list["Gateway"]:
+    def gateways(self) -> list[Gateway]:
         """The Gateways that it names."""
         return [Gateway.at(self.facts, each) for link in self.links() if (each := self.facts.get(link.ref))]
 

@@ -15,8 +15,8 @@ from minik8s.diagnosis.model import ComponentState, Hop, Ref
 #: How many objects of one relation are followed from one vertex.
 FAN_OUT = 20
 
-_BY_KIND: dict[tuple[str, str], type["Vertex"]] = {}
-_OVERRIDES: list[type["Vertex"]] = []
+_BY_KIND: dict[tuple[str, str], type[Vertex]] = {}
+_OVERRIDES: list[type[Vertex]] = []
 
 
 class Relation(enum.Enum):
@@ -38,7 +38,7 @@ class Edge(NamedTuple):
     ``is_guess`` is true if nothing shows that a program's failure has to do with the target.
     """
 
-    target: "Vertex"
+    target: Vertex
     relation: Relation = Relation.DEPENDS
     similar: int = 0
     is_guess: bool = False

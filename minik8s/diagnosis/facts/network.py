@@ -240,12 +240,12 @@ class Flow(Vertex):
         return Verdict("failed", denial=policies.denial(applying, INGRESS, connection, namespaces or {}))
 
     @cached_property
-    def listeners(self) -> list["Listener"]:
+    def listeners(self) -> list[Listener]:
         """What each pod that the packets go to listens on."""
         return [Listener(self.facts, each.target.pod, each) for each in self.targets() if each.target.pod]
 
     @property
-    def refusing(self) -> "Listener | None":
+    def refusing(self) -> Listener | None:
         """The first pod that is known not to accept the packets."""
         return next((each for each in self.listeners if not each.why_unknown and not each.accepts), None)
 

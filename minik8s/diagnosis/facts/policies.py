@@ -39,7 +39,7 @@ class Peer(NamedTuple):
         return hash((self.name, self.ip))
 
     @classmethod
-    def for_pod(cls, pod: Object) -> "Peer":
+    def for_pod(cls, pod: Object) -> Peer:
         """Return the end that is a pod."""
         return cls(str(Ref.from_object(pod)), (pod.get("status") or {}).get("podIP", ""), pod)
 

@@ -40,7 +40,7 @@ class Url(NamedTuple):
     path: str = "/"
 
     @classmethod
-    def parse(cls, text: str) -> "Url":
+    def parse(cls, text: str) -> Url:
         """Parse ``SCHEME://HOST[:PORT][/PATH]``. Raises ValueError, saying what is wrong."""
         parts = urlsplit(text)
         if not parts.hostname or not (names.is_ip(parts.hostname) or _HOST.fullmatch(parts.hostname)):
@@ -67,7 +67,7 @@ async def _resolve(host: str) -> list[str]:
     try:
         lookup = asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
         entries = await wait.within(lookup, _TIMEOUT)
-    except (OSError, TimeoutError, UnicodeError):
+    except OSError, TimeoutError, UnicodeError:
         return []
     return list(dict.fromkeys(str(address[0]) for *_, address in entries))
 

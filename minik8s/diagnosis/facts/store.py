@@ -6,7 +6,7 @@ Vertices and rules are plain functions of :class:`Facts`. One that needs somethi
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from minik8s.api import hollow
 from minik8s.apimachinery import meta
@@ -20,9 +20,6 @@ from minik8s.diagnosis.sockets import Sockets
 from minik8s.kubeclient import failureevents
 from minik8s.kubeclient.rest import Client
 from minik8s.util.world import current_world
-
-_T = TypeVar("_T")
-_U = TypeVar("_U")
 
 #: A survey reads the logs of up to this many failing pods, and of as many ready ones.
 _SURVEY_LOGS = 50
@@ -57,7 +54,7 @@ class Unread(Exception):
         self.read = read
 
 
-async def settled(function: Callable[..., _T], *arguments: object) -> _T:
+async def settled[T](function: Callable[..., T], *arguments: object) -> T:
     """Return the result of a function of the facts, after reading whatever it needs."""
     while True:
         try:
@@ -93,7 +90,7 @@ class Facts:
         self._known: dict[Hashable, Any] = {}
         self._logged: dict[str, set[Ref]] = {"ready": set(), "failing": set()}
 
-    def read(self, key: Hashable, load: Callable[[Reader], Awaitable[_T]], unknown: _U) -> _T | _U:
+    def read[U, T](self, key: Hashable, load: Callable[[Reader], Awaitable[T]], unknown: U) -> T | U:
         """Return the fact named ``key``. Raises :class:`Unread` if ``load`` must be awaited first."""
         if key in self._known:
             return self._known[key]
@@ -108,7 +105,7 @@ class Facts:
     @classmethod
     def given(
         cls, now: float = 0, obj: Object | None = None, events: Sequence[Object] = (), **kinds: list[Object] | None
-    ) -> "Facts":
+    ) -> Facts:
         """Return facts that consist of an object's ``events``, and of all objects of some ``kinds``."""
         facts = cls(None, now)
         for kind, objects in kinds.items():

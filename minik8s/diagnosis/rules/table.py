@@ -149,7 +149,7 @@ class Observation:
     named: frozenset[Ref]
     values: dict[str, Any]
 
-    def follows(self, other: "Observation") -> bool:
+    def follows(self, other: Observation) -> bool:
         """Return whether it is known to have begun after the other had ended, and so cannot be its cause."""
         return bool(other.values.get("until") and self.values.get("since", "") > other.values["until"])
 

@@ -65,7 +65,7 @@ def _user_entry(name: str, output: bytes) -> dict[str, Any]:
         token = status.get("token") or ""
         certificate = _encoded(status.get("clientCertificateData"))
         key = _encoded(status.get("clientKeyData"))
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         raise ExecPluginError(f"{name} did not print an ExecCredential (json parse error)") from None
     if not isinstance(token, str):
         raise ExecPluginError(f"{name} gave a token that is not a string")

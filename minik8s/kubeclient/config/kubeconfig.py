@@ -51,7 +51,7 @@ class Config(NamedTuple):
     tls_server_name: str = ""
     insecure_skip_tls_verify: bool = False
     files: tuple[str, ...] = ()
-    again: "Callable[[], Config] | None" = None
+    again: Callable[[], Config] | None = None
     proxy_url: str = ""
     username: str = ""
     password: str = ""
@@ -70,7 +70,7 @@ class Config(NamedTuple):
         user: str = "",
         server: str = "",
         may_exec: Callable[[str], bool] | None = None,
-    ) -> "Config":
+    ) -> Config:
         """Load the first of: ``path``, the merged files of ``$KUBECONFIG``, ``~/.kube/config``, the pod's service
         account.
 
@@ -94,7 +94,7 @@ class Config(NamedTuple):
         )
 
     @classmethod
-    def in_cluster(cls) -> "Config":
+    def in_cluster(cls) -> Config:
         """Return the settings of this pod's service account. Raises ConfigError outside a pod."""
         host = os.environ.get("KUBERNETES_SERVICE_HOST")
         port = os.environ.get("KUBERNETES_SERVICE_PORT", "443")
@@ -121,7 +121,7 @@ class Config(NamedTuple):
         user: str = "",
         server: str = "",
         may_exec: Callable[[str], bool] | None = None,
-    ) -> "Config":
+    ) -> Config:
         """Build a Config from kubeconfig files. If several define the same name, the first wins."""
         override = server_url(server) if server else ""
         paths = [path] if isinstance(path, str) else path
@@ -188,7 +188,7 @@ class Config(NamedTuple):
             return None
         return TlsFiles(self.files, lambda: self._renewed().ssl_context(verifying), self.ssl_context(verifying)).context
 
-    def _renewed(self) -> "Config":
+    def _renewed(self) -> Config:
         fresh = self.again() if self.again else self
         # A certificate that the caller removed, to use another identity, must stay removed.
         return self._replace(ca=fresh.ca, cert=self.cert and fresh.cert, key=self.key and fresh.key)
@@ -220,7 +220,7 @@ class Config(NamedTuple):
         pem = self.ca.decode("ascii", "ignore") or " "  # comments between certificates may be in any language
         try:
             context = ssl.create_default_context(cadata=pem)
-        except (ssl.SSLError, ValueError):
+        except ssl.SSLError, ValueError:
             cause = _not_pem(self.ca, "certificate-authority")
             raise self._invalid(f"unable to load root certificates: {cause}") from None
         # Python 3.13 turned this on. Unlike Go, it rejects certificates without a key usage or an authority key id.

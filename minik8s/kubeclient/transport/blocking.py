@@ -136,7 +136,7 @@ class BlockingClient(Transport):
 
     async def _stream(
         self, request: Request, timeout: float, read_timeout: float | None
-    ) -> AsyncGenerator[bytes | Response, None]:
+    ) -> AsyncGenerator[bytes | Response]:
         connection = self._acquire()
         try:
             exchange = connection.send(request, timeout)

@@ -69,7 +69,7 @@ class HttpClient(Transport):
 
     async def _stream(
         self, request: Request, timeout: float, read_timeout: float | None
-    ) -> AsyncGenerator[bytes | Response, None]:
+    ) -> AsyncGenerator[bytes | Response]:
         async with self._connecting_streams:
             connection = await self._acquire()
         exchange = connection.send(request, streaming=True)

@@ -67,7 +67,7 @@ class Http2Client(HttpClient):
 
     async def _stream(
         self, request: Request, timeout: float, read_timeout: float | None
-    ) -> AsyncGenerator[bytes | Response, None]:
+    ) -> AsyncGenerator[bytes | Response]:
         for resends in range(_MAX_RESENDS + 1):
             try:
                 async with contextlib.aclosing(super()._stream(request, timeout, read_timeout)) as parts:
@@ -95,7 +95,7 @@ class Http2Client(HttpClient):
                 self._dialing.release()
         return await self._connect_either()
 
-    def _free_stream(self) -> "_RequestStream | None":
+    def _free_stream(self) -> _RequestStream | None:
         """Return a new stream on an open connection. One with an outdated certificate is retired."""
         if not self.sessions:
             return None
@@ -135,7 +135,7 @@ class _Socket(Http1Connection):
     """A connection of the pool. If the server chooses HTTP/2, a session reads and writes in its place."""
 
     _pool: Http2Client
-    session: "_Session | None" = None
+    session: _Session | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
@@ -188,7 +188,7 @@ class _Session(Connection):
         super().connection_lost(error)
         self.retire()
 
-    def on_stream_lost(self, stream: "_RequestStream", reason: str) -> None:
+    def on_stream_lost(self, stream: _RequestStream, reason: str) -> None:
         stream.exchange.fail(ConnectionBroken(str(self.error)) if self.error else ConnectionBroken.closed_by_server())
 
     def on_headers(self, id: int, meaning: dict[str, str], end: bool) -> None:

@@ -34,11 +34,11 @@ class ConnectionBroken(TransportError):
     """The connection closed before the response was complete; the server may or may not have acted."""
 
     @classmethod
-    def malformed(cls, error: httptools.HttpParserError) -> "ConnectionBroken":
+    def malformed(cls, error: httptools.HttpParserError) -> ConnectionBroken:
         return cls(f"malformed HTTP response: {error}")
 
     @classmethod
-    def closed_by_server(cls) -> "ConnectionBroken":
+    def closed_by_server(cls) -> ConnectionBroken:
         return cls("the server closed the connection")
 
 
@@ -46,7 +46,7 @@ class ReadTimeout(TransportError):
     """The server sent no data within the timeout."""
 
     @classmethod
-    def after(cls, seconds: float | None) -> "ReadTimeout":
+    def after(cls, seconds: float | None) -> ReadTimeout:
         return cls(f"no data from the server for {seconds:g} s")
 
 
@@ -200,7 +200,7 @@ class Transport:
         headers: Mapping[str, str] | None = None,
         timeout: float,
         read_timeout: float | None,
-    ) -> AsyncGenerator[bytes | Response, None]:
+    ) -> AsyncGenerator[bytes | Response]:
         """Send a GET; yield the :class:`Response` without content, then the chunks of the body.
 
         ``timeout`` applies until the headers arrive, ``read_timeout`` (None for no limit) between chunks.
@@ -217,9 +217,7 @@ class Transport:
         """Send a request, and return its exchange once that is complete."""
         raise NotImplementedError
 
-    def _stream(
-        self, request: Request, timeout: float, read_timeout: float | None
-    ) -> AsyncGenerator[bytes | Response, None]:
+    def _stream(self, request: Request, timeout: float, read_timeout: float | None) -> AsyncGenerator[bytes | Response]:
         """Send a request, and yield what :meth:`stream` does."""
         raise NotImplementedError
 

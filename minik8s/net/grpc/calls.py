@@ -38,7 +38,7 @@ class Unary:
 
     __slots__ = ("run",)
 
-    def __init__(self, run: "Callable[[bytes, ServerStream], Awaitable[bytes]]") -> None:
+    def __init__(self, run: Callable[[bytes, ServerStream], Awaitable[bytes]]) -> None:
         self.run = run
 
 
@@ -47,7 +47,7 @@ class Streaming:
 
     __slots__ = ("run",)
 
-    def __init__(self, run: "Callable[[ServerStream], Awaitable[None]]") -> None:
+    def __init__(self, run: Callable[[ServerStream], Awaitable[None]]) -> None:
         self.run = run
 
 

@@ -74,9 +74,9 @@ class ClientStream(Stream):
     """The client side of one call. ``receive`` returns None when the call ends with status OK."""
 
     __slots__ = ("_inbox", "_messages", "_waiter", "answer", "deadline", "error", "unary")
-    connection: "ClientConnection"
+    connection: ClientConnection
 
-    def __init__(self, connection: "ClientConnection", id: int, answer: "asyncio.Future[bytes] | None") -> None:
+    def __init__(self, connection: ClientConnection, id: int, answer: asyncio.Future[bytes] | None) -> None:
         Stream.__init__(self, connection, id)
         self.answer = answer  # the response of a unary call
         self.deadline = 0.0
@@ -180,7 +180,7 @@ class ClientConnection(Connection):
 
     first_bytes = frames.PREFACE
 
-    def __init__(self, among: "set[ClientConnection]", keepalive: float, keepalive_timeout: float) -> None:
+    def __init__(self, among: set[ClientConnection], keepalive: float, keepalive_timeout: float) -> None:
         super().__init__(_SETTINGS, ResponseHead)
         self._open_connections = among
         self._poll: select.poll | None = None
@@ -220,7 +220,7 @@ class ClientConnection(Connection):
         if not self.usable:
             raise RpcError(Code.UNAVAILABLE, "the connection was lost before the call was sent", unsent=True)
 
-    def open(self, block: bytes, answer: "asyncio.Future[bytes] | None", message: bytes | None) -> ClientStream:
+    def open(self, block: bytes, answer: asyncio.Future[bytes] | None, message: bytes | None) -> ClientStream:
         """Start a call: open a stream, send the HPACK-encoded request headers ``block`` and return the stream.
 
         For a unary call, ``message`` is the request and ``answer`` is the future that receives the response. The
@@ -512,7 +512,7 @@ class Channel:
             raise RpcError(Code.UNAVAILABLE, f"{self.address} does not answer", unsent=True)
         return dialling.result()
 
-    def _dialled(self, task: "asyncio.Task[ClientConnection]") -> None:
+    def _dialled(self, task: asyncio.Task[ClientConnection]) -> None:
         self._connecting = None
         if not task.cancelled():
             task.exception()  # mark as retrieved; any waiters get it too

@@ -34,9 +34,9 @@ _KEEPALIVE_TIMEOUT = 20.0
 class ServerConnection(CallConnection):
     """The server side of one HTTP/2 connection."""
 
-    server: "Server"
+    server: Server
 
-    def __init__(self, server: "Server") -> None:
+    def __init__(self, server: Server) -> None:
         super().__init__(server.settings, RequestHead)
         self.server = server
         self.common_name = ""

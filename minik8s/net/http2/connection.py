@@ -51,7 +51,7 @@ class Stream:
         "send_window",
     )
 
-    def __init__(self, connection: "Connection", id: int) -> None:
+    def __init__(self, connection: Connection, id: int) -> None:
         self.connection = connection
         self.id = id
         self.send_window = connection.peer_window

@@ -8,7 +8,7 @@ We never use the table when encoding.
 """
 
 from collections.abc import Callable, Iterable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from hpack import Decoder, HPACKError, OversizedHeaderListError
 from hpack.hpack import decode_integer, encode_integer
@@ -16,7 +16,6 @@ from hpack.hpack import decode_integer, encode_integer
 from minik8s.net.http2.frames import ConnectionFailed, ErrorCode
 
 Headers = tuple[tuple[str, str], ...]
-Meaning = TypeVar("Meaning")
 
 #: The maximum size of a header list. HPACK counts 32 extra bytes per header.
 MAX_LIST_SIZE = 64 * 1024
@@ -35,7 +34,7 @@ _STATIC_FIELDS = {
 }
 
 
-class HeaderDecoder(Generic[Meaning]):
+class HeaderDecoder[Meaning]:
     """Decodes the HPACK header blocks of one connection.
 
     ``interpret`` is a callback that turns the decoded (name, value) pairs into the object that ``decode`` returns.

@@ -7,7 +7,6 @@ as long.
 
 import re
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from hpack import HPACKError
 from hpack.hpack import decode_integer
@@ -17,7 +16,6 @@ from minik8s.net.http2 import huffman
 from minik8s.net.http2.frames import ConnectionFailed, ErrorCode
 
 Field = tuple[bytes, bytes]
-Meaning = TypeVar("Meaning")
 
 #: RFC 9113, 8.2.2: these make a message malformed.
 CONNECTION_HEADERS = frozenset({b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"})
@@ -54,7 +52,7 @@ def _entry(name: bytes, value: bytes) -> tuple[Field, int]:
 _STATIC = [_entry(b"", b""), *(_entry(name, value) for name, value in HeaderTable.STATIC_TABLE)]
 
 
-class TableDecoder(Generic[Meaning]):
+class TableDecoder[Meaning]:
     """Decodes one connection's header blocks. ``interpret`` turns a block's fields into what ``decode`` returns."""
 
     def __init__(self, interpret: Callable[[list[Field]], Meaning], max_list_size: int) -> None:

@@ -54,7 +54,7 @@ _session_paths: dict[bytes, Sequence[bytes]] = {}
 
 class _Connection(AlertingConnection):
     #: The context with which the handshake began. OpenSSL keeps pointers into it.
-    server: "ServerContext | None" = None
+    server: ServerContext | None = None
     #: Whether OpenSSL verified the client against the server's CAs, and the path that it validated.
     is_judged_by_openssl = False
     openssl_path: Sequence[bytes] = ()

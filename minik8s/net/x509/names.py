@@ -36,7 +36,7 @@ class Name(NamedTuple):
 class Constraints:
     """A CA's name constraints. ``is_understood`` is false if some are of a kind that is not enforced."""
 
-    def __init__(self, extension: "x509.NameConstraints") -> None:
+    def __init__(self, extension: x509.NameConstraints) -> None:
         permitted = extension.permitted_subtrees or []
         excluded = extension.excluded_subtrees or []
         self._permitted = _of_known_kinds(permitted)
@@ -62,7 +62,7 @@ class Constraints:
         return ""
 
 
-def read_alternative_names(extension: "x509.SubjectAlternativeName") -> tuple[Name, ...]:
+def read_alternative_names(extension: x509.SubjectAlternativeName) -> tuple[Name, ...]:
     """Return the names of the four known kinds. Raises ValueError for a malformed one."""
     names = _of_known_kinds(extension)
     for kind, value in names:
@@ -73,7 +73,7 @@ def read_alternative_names(extension: "x509.SubjectAlternativeName") -> tuple[Na
     return names
 
 
-def _of_known_kinds(entries: "Iterable[x509.GeneralName]") -> tuple[Name, ...]:
+def _of_known_kinds(entries: Iterable[x509.GeneralName]) -> tuple[Name, ...]:
     return tuple(Name(kind, str(each.value)) for each in entries if (kind := _KIND_BY_CLASS.get(type(each).__name__)))
 
 

@@ -60,7 +60,7 @@ def by_openssl(presented: Sequence[Certificate], anchors: Sequence[Certificate],
             store.add_cert(load(anchor.raw))
         leaf, *intermediates = (load(certificate.raw) for certificate in presented)
         path = crypto.X509StoreContext(store, leaf, intermediates).get_verified_chain()
-    except (crypto.X509StoreContextError, crypto.Error):
+    except crypto.X509StoreContextError, crypto.Error:
         return []
     return [crypto.dump_certificate(crypto.FILETYPE_ASN1, certificate) for certificate in path]
 

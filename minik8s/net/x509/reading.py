@@ -136,7 +136,7 @@ def _signer_key_type(parsed: x509.Certificate) -> str | None:
     try:
         digest = parsed.signature_hash_algorithm
         scheme: Any = parsed.signature_algorithm_parameters
-    except (UnsupportedAlgorithm, ValueError):
+    except UnsupportedAlgorithm, ValueError:
         return None  # which does not matter in a root
     if digest is None or digest.name not in _DIGESTS:
         return None

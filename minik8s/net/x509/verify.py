@@ -35,7 +35,7 @@ class Pool:
             self._by_subject.setdefault(certificate.subject, {})[certificate.raw] = certificate
 
     @classmethod
-    def from_pem(cls, pem: bytes) -> "Pool":
+    def from_pem(cls, pem: bytes) -> Pool:
         """Read a bundle, and skip what is malformed. Raises ValueError if no certificate is left."""
         certificates = parse_bundle(dict.fromkeys(pem_blocks(pem)), "a CA bundle")
         if not certificates:
@@ -43,7 +43,7 @@ class Pool:
         return cls(certificates)
 
     @classmethod
-    def from_file(cls, path: str) -> "Pool":
+    def from_file(cls, path: str) -> Pool:
         """Read a file of PEM certificates. Skips what is malformed. Raises OSError, also if none is left."""
         certificates = parse_bundle(read_bundle(path), path)
         if not certificates:

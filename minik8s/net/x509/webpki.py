@@ -20,6 +20,6 @@ def path(presented: Sequence[bytes], anchors: Sequence[bytes], now: float, depth
             store = verification.Store([x509.load_der_x509_certificate(anchor) for anchor in anchors])
             leaf, *intermediates = map(x509.load_der_x509_certificate, presented)
             chain = builder.store(store).build_client_verifier().verify(leaf, intermediates).chain
-    except (verification.VerificationError, ValueError):
+    except verification.VerificationError, ValueError:
         return []
     return [certificate.public_bytes(Encoding.DER) for certificate in chain]

@@ -71,7 +71,7 @@ class Durability:
                     raise Violation(Guarantee.DURABILITY, f"the store is back at revision {current} from {promised}")
                 snapshot = await history.store.get(FIRST_KEY, range_end=END, revision=revision)
                 break
-            except (Compacted, EtcdError):
+            except Compacted, EtcdError:
                 await asyncio.sleep(_RETRY_SECONDS)
         stored = {kv.key: (kv.mod_revision, kv.value) for kv in snapshot.kvs}
         if stored != expected:

@@ -3,7 +3,7 @@
 import math
 from collections import defaultdict
 from collections.abc import Coroutine, Sequence
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import unquote
 
 from minik8s.apimachinery import meta, selectors
@@ -14,7 +14,6 @@ from minik8s.simulation.errors import Guarantee, Violation
 from minik8s.simulation.history import Change, History, describe
 from minik8s.simulation.traffic import Request
 
-_T = TypeVar("_T")
 _TRACKING = "batch.kubernetes.io/job-tracking"
 
 
@@ -77,12 +76,12 @@ class AtMostOne:
         return any(c.state is ContainerState.RUNNING and c.pod_sandbox_id in sandboxes for c in containers)
 
 
-def _run_without_waiting(call: Coroutine[Any, Any, _T]) -> _T:
+def _run_without_waiting[T](call: Coroutine[Any, Any, T]) -> T:
     """Return the result of a hollow runtime's call, which never waits."""
     try:
         call.send(None)
     except StopIteration as done:
-        result: _T = done.value
+        result: T = done.value
         return result
     raise AssertionError("the hollow runtime suspended a read")
 

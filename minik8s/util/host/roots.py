@@ -27,7 +27,7 @@ def is_temporary(folder: str) -> bool:
     return os.path.basename(os.path.dirname(folder)) == TEMPORARY
 
 
-def has_spec(directory: "str | os.PathLike[str]") -> bool:
+def has_spec(directory: str | os.PathLike[str]) -> bool:
     """Return whether a directory has a cluster's spec, or the spare copy of one."""
     return any(os.path.exists(os.path.join(directory, name)) for name in SPEC_FILES)
 

@@ -16,14 +16,13 @@ import logging
 import os
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 
 from minik8s.util.host import system
 from minik8s.util.linux import syscalls
 
 log = logging.getLogger(__name__)
 
-_T = TypeVar("_T")
 
 #: The errors of a write to a full disk.
 NO_SPACE = (errno.ENOSPC, errno.EDQUOT)
@@ -152,7 +151,7 @@ def save(path: Path, data: bytes, *, durable: bool = True) -> None:
         write(backup_path(path), data, durable=False)
 
 
-def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
+def load[T](path: Path, decode: Callable[[bytes], T]) -> T | None:
     """Decode a file, falling back to its backup if it is missing or corrupt. Return None if neither is usable.
 
     A ValueError, TypeError, KeyError or AttributeError from ``decode`` marks the file as corrupt. Only the call that

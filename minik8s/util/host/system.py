@@ -60,7 +60,7 @@ def _unless_gone() -> Iterator[None]:
         yield
 
 
-def _process(pid: int) -> "psutil.Process":
+def _process(pid: int) -> psutil.Process:
     return _psutil().Process(pid)
 
 
@@ -229,7 +229,7 @@ def secret_file(content: bytes) -> Iterator[str]:
 
 
 @contextlib.contextmanager
-def socket_path(path: "os.PathLike[str]") -> Iterator[str]:
+def socket_path(path: os.PathLike[str]) -> Iterator[str]:
     """Yield a name for a Unix socket's path that fits the kernel's limit, however deep its directory is."""
     folder, name = os.path.split(path)
     if LINUX:

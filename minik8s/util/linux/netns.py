@@ -19,7 +19,7 @@ _NEEDED_CAPABILITIES = 1 << 12 | 1 << 21  # CAP_NET_ADMIN, CAP_SYS_ADMIN
 _CURRENT = "/proc/thread-self/ns/net"
 #: The descriptor of the namespace that :func:`enter_deferred` is to enter.
 _DEFERRED_VARIABLE = "MK8S_NODE_NETWORK"
-_machine: "Executor | None" = None
+_machine: Executor | None = None
 
 
 def enter(path: str) -> None:
@@ -86,7 +86,7 @@ def enter_deferred() -> None:
         os.close(int(descriptor))
 
 
-def machine_network() -> "Executor | None":
+def machine_network() -> Executor | None:
     """Return the executor whose thread runs in the host's network namespace, or None if :func:`keep_machine_network`
     was not called.
     """

@@ -32,7 +32,7 @@ class Device:
     place: Object
     taints: tuple[Object, ...]
     consumes: Counters
-    pool: "Pool"
+    pool: Pool
 
     @property
     def driver(self) -> str:

@@ -92,7 +92,7 @@ class Proxy:
         self.find: Find = lambda method, host, url, head: self.backend if routes.find(host, url) else None
         self.port = 0
 
-    async def __aenter__(self) -> "Proxy":
+    async def __aenter__(self) -> Proxy:
         loop = asyncio.get_running_loop()
         self._server = await loop.create_server(
             lambda: ClientProtocol(self.front, self.find, "http", 80), "127.0.0.1", 0

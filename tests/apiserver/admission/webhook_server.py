@@ -53,7 +53,7 @@ class WebhookServer:
         try:
             while head := (await reader.readuntil(b"\r\n\r\n")).decode():
                 await self._answer(head, reader, writer)
-        except (asyncio.IncompleteReadError, asyncio.CancelledError, OSError):
+        except asyncio.IncompleteReadError, asyncio.CancelledError, OSError:
             pass  # the client is gone, or the test is over
         finally:
             writer.close()

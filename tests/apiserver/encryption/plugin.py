@@ -69,6 +69,6 @@ class Kms:
         try:
             assert request.annotations[NOTE] == b"1"
             plain = self.keys[request.key_id].decrypt(request.ciphertext[:12], request.ciphertext[12:], None)
-        except (KeyError, InvalidTag):
+        except KeyError, InvalidTag:
             await context.abort(grpc.StatusCode.NOT_FOUND, f"there is no key {request.key_id}")
         return pb.DecryptResponse(plaintext=plain)

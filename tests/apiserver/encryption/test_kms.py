@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 import pytest_asyncio
@@ -25,7 +25,6 @@ from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.waiting import eventually_async
 
 AT = b"/registry/secrets/default/one"
-_T = TypeVar("_T")
 
 
 @pytest_asyncio.fixture
@@ -51,7 +50,7 @@ def later() -> Iterator[Later]:
     world.enter(world.MACHINE)
 
 
-async def patiently(call: Callable[[], _T]) -> _T:
+async def patiently[T](call: Callable[[], T]) -> T:
     while True:
         try:
             return call()

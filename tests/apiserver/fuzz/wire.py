@@ -40,7 +40,7 @@ class Connection:
             async with asyncio.timeout(ANSWER_SECONDS):
                 writer.write(raw)
                 answer = await read_answer(reader, method)
-        except (asyncio.IncompleteReadError, ConnectionError, ssl.SSLError):
+        except asyncio.IncompleteReadError, ConnectionError, ssl.SSLError:
             await self.close()
             return RawResponse(0, b"", b"")
         if b"connection: close" in answer.head.lower() or answer.status == 101:
@@ -85,7 +85,7 @@ class ResourceUsage(NamedTuple):
     files: int
 
     @classmethod
-    def of(cls, server: ApiServer) -> "ResourceUsage":
+    def of(cls, server: ApiServer) -> ResourceUsage:
         assert server.process is not None, "it runs"
         folder = Path(f"/proc/{server.process.popen.pid}")
         return cls(int((folder / "statm").read_text().split()[1]) * 4096, len(os.listdir(folder / "fd")))

@@ -107,7 +107,7 @@ class Server:
                 if media == "application/yaml"
                 else json.loads(text)
             )
-        except (ValueError, yaml.YAMLError):
+        except ValueError, yaml.YAMLError:
             return mask(" | ".join([*facts, text[:200]]))
         if not isinstance(body, dict):
             return mask(" | ".join([*facts, json.dumps(body)[:200]]))

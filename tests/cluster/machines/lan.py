@@ -65,7 +65,7 @@ class Lan:
                 while True:
                     found.append(wire.recv(1 << 16))
 
-    def __enter__(self) -> "Lan":
+    def __enter__(self) -> Lan:
         switch = self.namespace("switch")
         try:
             self._mounts = Path(self._stack.enter_context(tempfile.TemporaryDirectory(prefix="lan-")))

@@ -51,7 +51,7 @@ def _contains(new, old):
     if isinstance(old, dict) and isinstance(new, dict):
         return all(_contains(new.get(key), value) for key, value in old.items())
     if isinstance(old, list) and isinstance(new, list):
-        return len(old) == len(new) and all(map(_contains, new, old))
+        return len(old) == len(new) and all(map(_contains, new, old, strict=False))
     return (new is None and old in ({}, [], None)) or (type(new), new) == (type(old), old)
 
 

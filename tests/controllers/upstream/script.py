@@ -179,7 +179,7 @@ class Script:
 
         return await self.until(f"the not-ready taint of {name} to be removed", untainted)
 
-    async def pods(self, selector: str = "", *, phase: str = "") -> "list[Object]":
+    async def pods(self, selector: str = "", *, phase: str = "") -> list[Object]:
         """The pods that are not being deleted."""
         found = [pod for pod in await self.list("Pod", selector) if not meta.is_deleting(pod)]
         return [pod for pod in found if phase in ("", pod["status"]["phase"])]

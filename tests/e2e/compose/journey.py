@@ -73,7 +73,7 @@ class Terminal:
     def second_ctrl_c(self) -> None:
         os.killpg(self.process.pid, signal.SIGINT)
 
-    def __enter__(self) -> "Terminal":
+    def __enter__(self) -> Terminal:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -102,7 +102,7 @@ class Links:
                 there.cancel()
                 here.cancel()
                 await asyncio.gather(there, here, return_exceptions=True)
-        except (OSError, asyncio.IncompleteReadError):
+        except OSError, asyncio.IncompleteReadError:
             pass  # the ends see it
         finally:
             self._tasks.discard(task)

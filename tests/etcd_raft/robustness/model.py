@@ -20,7 +20,7 @@ class State(NamedTuple):
     def range(self, key: bytes, end: bytes) -> Values:
         return tuple(row for row in self.values if row[0] == key or (end and key <= row[0] < end))
 
-    def after(self, changes: Mapping[bytes, bytes | None]) -> "State":
+    def after(self, changes: Mapping[bytes, bytes | None]) -> State:
         """Return the state one revision later with these changes; None deletes a key."""
         rows = {k: (value, mod) for k, value, mod in self.values}
         for key, value in changes.items():

@@ -45,7 +45,7 @@ class Disk:
 @pytest.fixture
 async def served(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> AsyncIterator[tuple[Disk, EtcdClient, "asyncio.Task[None]", Member]]:
+) -> AsyncIterator[tuple[Disk, EtcdClient, asyncio.Task[None], Member]]:
     """Run an in-process member whose disk is treated as slow."""
     disk = Disk()
     monkeypatch.setattr(wal, "_SLOW_SECONDS", -1.0)
@@ -78,7 +78,7 @@ async def served(
 
 
 async def test_slow_sync_blocks_writes_but_not_reads(
-    served: tuple[Disk, EtcdClient, "asyncio.Task[None]", Member],
+    served: tuple[Disk, EtcdClient, asyncio.Task[None], Member],
 ) -> None:
     disk, client, _, _ = served
     disk.open.clear()
@@ -99,7 +99,7 @@ async def test_slow_sync_blocks_writes_but_not_reads(
 
 
 async def test_failed_threaded_sync_stops_the_member_without_acknowledging(
-    served: tuple[Disk, EtcdClient, "asyncio.Task[None]", Member],
+    served: tuple[Disk, EtcdClient, asyncio.Task[None], Member],
 ) -> None:
     disk, client, running, _ = served
     disk.error = OSError(5, "Input/output error")
@@ -111,7 +111,7 @@ async def test_failed_threaded_sync_stops_the_member_without_acknowledging(
 
 
 async def test_the_log_is_not_written_while_it_is_synced(
-    served: tuple[Disk, EtcdClient, "asyncio.Task[None]", Member],
+    served: tuple[Disk, EtcdClient, asyncio.Task[None], Member],
 ) -> None:
     disk, client, _, member = served
     disk.open.clear()
@@ -130,7 +130,7 @@ async def test_the_log_is_not_written_while_it_is_synced(
 
 
 async def test_compaction_is_committed_in_parts(
-    served: tuple[Disk, EtcdClient, "asyncio.Task[None]", Member],
+    served: tuple[Disk, EtcdClient, asyncio.Task[None], Member],
 ) -> None:
     _, client, _, member = served
     for _ in range(50):

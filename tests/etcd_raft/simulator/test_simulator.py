@@ -24,7 +24,7 @@ def _caught(first: int = 0) -> bool:
     for seed in (first, *range(300)):
         try:
             run(seed)
-        except (Violation, AssertionError):
+        except Violation, AssertionError:
             return True
     return False
 

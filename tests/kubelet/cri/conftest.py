@@ -213,7 +213,7 @@ class AnyNode(Node):
     engine: Engine
 
     @classmethod
-    def at(cls, engine: Engine, root_dir: str, logs: Path) -> "AnyNode":
+    def at(cls, engine: Engine, root_dir: str, logs: Path) -> AnyNode:
         """Create a runtime without starting it."""
         store = engine.place.partition("=")[2]
         limits = LogLimits(max_size=4096, max_files=9)

@@ -116,7 +116,7 @@ class FakeRegistry:
             writer.write(f"HTTP/1.1 {status} X\r\nContent-Length: {length}\r\nConnection: close\r\n{head}\r\n".encode())
             writer.write(b"" if line.startswith("HEAD ") else body)
             await writer.drain()
-        except (asyncio.IncompleteReadError, ConnectionError):  # the client left
+        except asyncio.IncompleteReadError, ConnectionError:  # the client left
             pass
         finally:
             writer.close()

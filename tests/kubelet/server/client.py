@@ -48,7 +48,7 @@ class KubeletClient:
             writer.close()
             return code, body.decode()
 
-    async def websocket(self, path: str, protocol: str) -> "WebSocketClient":
+    async def websocket(self, path: str, protocol: str) -> WebSocketClient:
         code, headers, reader, writer = await self.open(
             "GET", path, "Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13",
             "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==", f"Sec-WebSocket-Protocol: {protocol}",
@@ -56,7 +56,7 @@ class KubeletClient:
         assert code == 101, code
         return WebSocketClient(headers["sec-websocket-protocol"], reader, writer)
 
-    async def spdy(self, path: str, protocol: str) -> "SpdyClient":
+    async def spdy(self, path: str, protocol: str) -> SpdyClient:
         code, headers, reader, writer = await self.open(
             "POST", path, "Connection: Upgrade", "Upgrade: SPDY/3.1", f"X-Stream-Protocol-Version: {protocol}"
         )

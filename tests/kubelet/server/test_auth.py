@@ -35,7 +35,7 @@ class Reviews:
         self.allowed, self.tokens, self.failing = allowed, tokens, failing
         self.asked: list[str] = []
 
-    def resource(self, api_version: str, plural: str) -> "Reviews":
+    def resource(self, api_version: str, plural: str) -> Reviews:
         return self
 
     async def create(self, review: dict[str, Any]) -> dict[str, Any]:

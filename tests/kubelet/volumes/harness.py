@@ -23,7 +23,7 @@ class Accounts:
         self.lifetime = 3600.0
         self.broken = False
 
-    def resource(self, api_version: str, plural: str) -> "Accounts":
+    def resource(self, api_version: str, plural: str) -> Accounts:
         return self
 
     async def create(self, body: Object, namespace: str, *, name: str, subresource: str) -> Object:
@@ -51,7 +51,7 @@ class Server:
         self.objects: dict[tuple[str, str], Object] = {}
         self.asked = 0
 
-    def resource(self, api_version: str, plural: str) -> "_Resource":
+    def resource(self, api_version: str, plural: str) -> _Resource:
         return _Resource(self, plural)
 
 

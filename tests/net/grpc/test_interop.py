@@ -350,7 +350,7 @@ async def test_keepalive_drops_a_silent_server_but_not_a_slow_one(monkeypatch: p
 
         try:
             await asyncio.gather(pump(reader, ours), pump(theirs, writer))
-        except (OSError, asyncio.CancelledError):
+        except OSError, asyncio.CancelledError:
             pass
         finally:
             ours.close()

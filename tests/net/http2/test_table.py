@@ -12,7 +12,7 @@ from minik8s.net.http2.table import TableDecoder
 def outcome(decode, data):
     try:
         return decode(data)
-    except (hpack.HPACKError, ConnectionFailed):
+    except hpack.HPACKError, ConnectionFailed:
         return "invalid"
 
 

@@ -65,7 +65,7 @@ def test_every_chain_has_a_recorded_verdict() -> None:
 def _as_webhook(peer: Peer) -> str:
     try:
         uses.handshake(trust(peer.client_config["caBundle"]), peer.serving_context(), traits.HOST)
-    except (CallFailed, ssl.SSLError):
+    except CallFailed, ssl.SSLError:
         return "refused"
     return "called"
 

@@ -177,7 +177,7 @@ async def as_client(url: str, peer: Peer, version: ssl.TLSVersion = ssl.TLSVersi
                 response = await client.post(
                     f"/apis/{_REVIEW['apiVersion']}/selfsubjectreviews", json=_REVIEW, headers=headers
                 )
-            except (httpx.TransportError, ssl.SSLError):
+            except httpx.TransportError, ssl.SSLError:
                 return dict.fromkeys(_CLIENT_HEADERS, "disconnected")
             verdicts[use] = _user(response, peer) if response.is_success else str(response.status_code)
     return verdicts

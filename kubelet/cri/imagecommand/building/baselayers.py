@@ -33,7 +33,7 @@ async def from_registry(reference: Reference, wanted: Collection[str], folder: P
     return await mirrors.from_any(reference, lambda registry: _copy(registry, reference.digest, wanted, folder))
 
 
-async def _copy(source: "Archive | Registry", digest: str, wanted: Collection[str], folder: Path) -> dict[str, Path]:
+async def _copy(source: Archive | Registry, digest: str, wanted: Collection[str], folder: Path) -> dict[str, Path]:
     files = {}
     for diff_id, blob in (await layers_of(source, digest, folder)).items():
         is_omitted = isinstance(source, Archive) and source.omits(blob)

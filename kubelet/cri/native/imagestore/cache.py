@@ -59,7 +59,7 @@ class CachedLayer(NamedTuple):
     used_at: float = 0.0
 
     @classmethod
-    def read(cls, directory: Path) -> "CachedLayer":
+    def read(cls, directory: Path) -> CachedLayer:
         with suppress(OSError, ValueError, KeyError, TypeError):
             file = directory / layout.RECORD
             record = orjson.loads(file.read_bytes())
@@ -151,7 +151,7 @@ class LayerCache:
         self._layers = directory / layout.LAYERS
 
     @classmethod
-    def of_link(cls, link: Path) -> "LayerCache":
+    def of_link(cls, link: Path) -> LayerCache:
         """Return the cache into which a store's layer links."""
         return cls(link.readlink().parents[2])
 

@@ -104,7 +104,7 @@ def recorded(layer: str) -> frozenset[str]:
     try:
         with open(f"{layer}/{RECORD}", "rb") as file:
             return frozenset(map(os.fsdecode, file.read().split(b"\0")[:-1]))
-    except (FileNotFoundError, IsADirectoryError):
+    except FileNotFoundError, IsADirectoryError:
         return frozenset()
 
 

@@ -97,7 +97,7 @@ class LayerStore:
         self.directory.mkdir(mode=0o700, exist_ok=True)
         return locks.held_async(self._root / layout.BLOBS / f"{name}.lock")
 
-    async def fetch_config(self, source: "Registry | Archive", blob: Blob) -> bytes:
+    async def fetch_config(self, source: Registry | Archive, blob: Blob) -> bytes:
         """Download an image's configuration blob and return its bytes."""
         if blob.size > MAX_DOCUMENT:
             raise InvalidImage(f"the image's configuration is larger than {MAX_DOCUMENT} bytes")
@@ -109,7 +109,7 @@ class LayerStore:
             file.unlink()
         return data
 
-    async def fetch(self, source: "Registry | Archive", layers: Sequence[tuple[Blob, str]]) -> None:
+    async def fetch(self, source: Registry | Archive, layers: Sequence[tuple[Blob, str]]) -> None:
         """Download and unpack, side by side, those of an image's ``(blob, diff id)`` that are not there yet."""
         cache, limit = self._open_cache() if source.is_registry else (None, 0)
         if cache and imagecache.needs_migration():
@@ -164,7 +164,7 @@ class LayerStore:
         return LayerCache(directory), limit
 
     async def _fetch_own(
-        self, source: "Registry | Archive", blob: Blob, diff_id: str, reserve: int, *, may_keep: bool
+        self, source: Registry | Archive, blob: Blob, diff_id: str, reserve: int, *, may_keep: bool
     ) -> None:
         """Download and unpack a layer into the store, leaving ``reserve`` bytes of the disk free."""
         target = self.directory / layer_name(diff_id)
@@ -182,7 +182,7 @@ class LayerStore:
             raise
 
     async def _fetch_cached(
-        self, cache: LayerCache, registry: "Registry", blob: Blob, diff_id: str, reserve: int
+        self, cache: LayerCache, registry: Registry, blob: Blob, diff_id: str, reserve: int
     ) -> None:
         """Link to a layer in the cache, after downloading it if needed.
 
@@ -369,7 +369,7 @@ def _require_room(directory: Path, blob: Blob, reserve: int) -> None:
 
 
 async def _unpack_into_cache(
-    cache: LayerCache, entry: CachedLayer, registry: "Registry", blob: Blob, diff_id: str, reserve: int
+    cache: LayerCache, entry: CachedLayer, registry: Registry, blob: Blob, diff_id: str, reserve: int
 ) -> bytes:
     """Download a layer, unless the cache has kept its archive, and unpack it into ``entry`` as :func:`_unpack` does."""
     await asyncio.to_thread(cache.trim, sys.maxsize, free=reserve + _EXPANSION * blob.size)

@@ -3,7 +3,6 @@
 import logging
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 from minik8s.images.errors import RuntimeServiceError
@@ -14,15 +13,13 @@ from minik8s.kubelet.images.logins import attempts
 
 logger = logging.getLogger(__name__)
 
-_T = TypeVar("_T")
 
-
-async def from_any(
-    reference: Reference, fetch: Callable[[Registry], Awaitable[_T]], auth: dict[str, str] | None = None
-) -> _T:
+async def from_any[T](
+    reference: Reference, fetch: Callable[[Registry], Awaitable[T]], auth: dict[str, str] | None = None
+) -> T:
     """Return what ``fetch`` gets from the first server that has it. Only the registry sees ``auth``, never a mirror."""
 
-    async def attempt(endpoint: hosts.Endpoint | None, login: dict[str, str] | None) -> _T:
+    async def attempt(endpoint: hosts.Endpoint | None, login: dict[str, str] | None) -> T:
         async with Registry(reference, login, endpoint) as registry:
             return await fetch(registry)
 

@@ -76,7 +76,7 @@ class Registry:
         self._base = ""
         self._query = ""
 
-    async def __aenter__(self) -> "Registry":
+    async def __aenter__(self) -> Registry:
         endpoint = self._endpoint
         # As in Docker, a loopback registry may have any certificate, or no TLS at all.
         tls = endpoint.tls() if endpoint is not None else not self._reference.local
@@ -433,7 +433,7 @@ async def _explanation(response: httpx.Response) -> str:
     """
     try:
         text = explanation(await _read(response, _MAX_ERROR, "the error"))
-    except (httpx.TransportError, InvalidImage):  # the status alone has to do
+    except httpx.TransportError, InvalidImage:  # the status alone has to do
         return ""
     return f": {text}" if text else ""
 

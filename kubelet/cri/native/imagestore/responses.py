@@ -51,6 +51,6 @@ def retry_after(header: str, now: float) -> float | None:
         return float(header)
     try:
         date = parsedate_to_datetime(header)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return max(0.0, date.replace(tzinfo=date.tzinfo or UTC).timestamp() - now)

@@ -26,10 +26,10 @@ class Seals:
         statefile.write(self._folder / name, f"{listing} {data}\n".encode(), durable=durable)
         return size
 
-    def copy(self, name: str, other: "Seals", other_name: str) -> Path:
+    def copy(self, name: str, other: Seals, other_name: str) -> Path:
         """Take a seal from ``other``, and return the new file, which is not flushed."""
         self._folder.mkdir(exist_ok=True)
-        statefile.write(self._folder / name, (other._folder / other_name).read_bytes(), durable=False)  # noqa: SLF001
+        statefile.write(self._folder / name, (other._folder / other_name).read_bytes(), durable=False)
         return self._folder / name
 
     def remove(self, name: str) -> None:

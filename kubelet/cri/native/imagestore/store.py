@@ -312,7 +312,7 @@ class ImageStore:
         with self._pulling():
             return await mirrors.from_any(reference, partial(self._pull, reference), auth)
 
-    async def _pull(self, reference: Reference, registry: "Registry") -> str:
+    async def _pull(self, reference: Reference, registry: Registry) -> str:
         """Pull from one server. If the store already has the manifest's digest, only the name is recorded."""
         tag_or_digest = reference.digest or reference.tag
         digest = await registry.resolve(tag_or_digest)
@@ -332,7 +332,7 @@ class ImageStore:
                 return None
         return {key: value for key, value in entry.items() if key not in ("repo_tags", "repo_digests", "replaced")}
 
-    async def load(self, archive: "Archive", digest: str, names: list[str], *, on_host: bool = False) -> str:
+    async def load(self, archive: Archive, digest: str, names: list[str], *, on_host: bool = False) -> str:
         """Import the image with manifest ``digest`` from ``archive`` under ``names``, pin it against garbage
         collection, and return its id.
 
@@ -365,7 +365,7 @@ class ImageStore:
 
     async def _fetch(
         self,
-        source: "Registry | Archive",
+        source: Registry | Archive,
         reference: Reference,
         tag_or_digest: str,
         *,

@@ -249,7 +249,7 @@ def remove(path: str) -> None:
             os.unlink(pending[-1])
         except FileNotFoundError:
             pass
-        except (IsADirectoryError, PermissionError):
+        except IsADirectoryError, PermissionError:
             if names := os.listdir(pending[-1]):
                 pending += [posixpath.join(pending[-1], name) for name in names]
                 continue

@@ -159,7 +159,7 @@ def _crypt_r() -> Any:
     for library in ("libcrypt.so.1", "libcrypt.so.2", None):  # musl has it in the C library itself
         try:
             function = ctypes.CDLL(library).crypt_r
-        except (OSError, AttributeError):
+        except OSError, AttributeError:
             continue
         function.restype = ctypes.c_char_p
         return function

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network, ip_network
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from minik8s.addons.ingress.actions import Timeouts
 from minik8s.addons.ingress.annotations import affinity, cors, patterns, unsupported
@@ -35,7 +35,6 @@ _NEEDS = {
     "affinity-mode": "affinity: cookie",
 }
 
-T = TypeVar("T")
 Networks = tuple[IPv4Network | IPv6Network, ...]
 
 
@@ -108,7 +107,7 @@ class _Reader:
         value = self._annotations.get(NGINX + name)
         return None if value is None else value.strip()
 
-    def get(self, name: str, parse: Callable[[str], T], default: T) -> T:
+    def get[T](self, name: str, parse: Callable[[str], T], default: T) -> T:
         """Return a parsed value or, as upstream, the default. ``parse`` raises ValueError with what it expects."""
         text = self.text(name)
         try:

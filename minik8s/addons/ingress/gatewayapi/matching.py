@@ -66,7 +66,7 @@ class Match:
     parameters: tuple[tuple[bytes, Test], ...] = ()
 
     @classmethod
-    def read(cls, match: Object) -> "Match":
+    def read(cls, match: Object) -> Match:
         """Parse an HTTPRouteMatch. Raises :class:`Unsupported` for an unknown match type."""
         path = match.get("path") or {}
         kind = path.get("type") or "PathPrefix"

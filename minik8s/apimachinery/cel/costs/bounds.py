@@ -20,17 +20,17 @@ class Bounds:
     least: int
     most: int
 
-    def __add__(self, other: "Bounds") -> "Bounds":
+    def __add__(self, other: Bounds) -> Bounds:
         return Bounds(min(self.least + other.least, MOST), min(self.most + other.most, MOST))
 
-    def __mul__(self, other: "Bounds") -> "Bounds":
+    def __mul__(self, other: Bounds) -> Bounds:
         return Bounds(times(self.least, other.least), times(self.most, other.most))
 
-    def __or__(self, other: "Bounds") -> "Bounds":
+    def __or__(self, other: Bounds) -> Bounds:
         """Return the smallest interval that contains both intervals."""
         return Bounds(min(self.least, other.least), max(self.most, other.most))
 
-    def scaled(self, factor: float) -> "Bounds":
+    def scaled(self, factor: float) -> Bounds:
         """Multiply both bounds by ``factor``, rounding up."""
         return Bounds(_scaled(self.least, factor), _scaled(self.most, factor))
 

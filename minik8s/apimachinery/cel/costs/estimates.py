@@ -18,7 +18,7 @@ class Entries:
     keys: Bounds
     values: Bounds
 
-    def __or__(self, other: "Entries") -> "Entries":
+    def __or__(self, other: Entries) -> Entries:
         return Entries(self.is_list, self.keys | other.keys, self.values | other.values)
 
 

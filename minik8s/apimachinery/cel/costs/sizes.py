@@ -30,11 +30,11 @@ class Shape:
 
     most: int
     least: int
-    fields: Mapping[str, "Shape"] = field(default_factory=dict)
-    items: "Shape | None" = None
-    keys: "Shape | None" = None
+    fields: Mapping[str, Shape] = field(default_factory=dict)
+    items: Shape | None = None
+    keys: Shape | None = None
 
-    def at(self, path: tuple[str, ...]) -> "Shape | None":
+    def at(self, path: tuple[str, ...]) -> Shape | None:
         """Return the limits at ``path`` (escaped field names, ``@items``, ``@values``, ``@keys``), or None."""
         current: Shape | None = self
         for name in path:

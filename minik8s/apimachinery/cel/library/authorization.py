@@ -41,7 +41,7 @@ class Authorizer:
     resource: Action
     account: tuple[str, str] | None = None
 
-    def __getitem__(self, field: str) -> "ResourceCheck":
+    def __getitem__(self, field: str) -> ResourceCheck:
         if field != "requestResource":
             raise KeyError(field)
         return ResourceCheck(self, self.resource)

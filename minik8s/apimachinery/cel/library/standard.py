@@ -210,7 +210,7 @@ def _zone(name: str) -> tzinfo:
             hours, minutes = map(int, name.lstrip("+-").split(":"))
             return timezone(timedelta(hours=hours, minutes=minutes) * (-1 if name[0] == "-" else 1))
         return ZoneInfo("UTC" if name in ("", "Local") else name)
-    except (ValueError, KeyError, OSError, TypeError, RecursionError):
+    except ValueError, KeyError, OSError, TypeError, RecursionError:
         raise Failure(f"unknown time zone {name}") from None
 
 

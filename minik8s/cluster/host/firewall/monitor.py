@@ -48,7 +48,7 @@ class Task:
             if self._changes.occurred() or self._child:
                 self._child = None
                 self._check()
-        except (ClusterError, OSError):  # `status` reports a damaged spec
+        except ClusterError, OSError:  # `status` reports a damaged spec
             self._changes = None
             return _LONGEST_PERIOD
         return min(max(PERIOD, (time.process_time() - began) / _DUTY), _LONGEST_PERIOD)

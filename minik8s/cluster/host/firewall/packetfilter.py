@@ -44,11 +44,11 @@ def input_rules(spec: Spec, link: str, version: int = 4) -> list[str]:
     ]
 
 
-def belongs_to_iptables(chain: "Chain") -> bool:
+def belongs_to_iptables(chain: Chain) -> bool:
     return chain.name.isupper()
 
 
-def nftables_input_rules(spec: Spec, link: str, chain: "Chain") -> list[bytes]:
+def nftables_input_rules(spec: Spec, link: str, chain: Chain) -> list[bytes]:
     """Return the equivalent of :func:`input_rules` for an nftables chain.
 
     iptables refuses a table of its own that has nftables' conntrack match, so there a reply is known by its TCP flags.
@@ -125,14 +125,14 @@ def plugin_entry_rules(spec: Spec) -> str:
     return "\n".join(["*nat", f":{ENTRY} - [0:0]", *rules, f"-A POSTROUTING -j {ENTRY}", "COMMIT", ""])
 
 
-def plugin_entry_chains(spec: Spec) -> "dict[Chain, list[bytes]]":
+def plugin_entry_chains(spec: Spec) -> dict[Chain, list[bytes]]:
     """Return the nftables equivalent of :func:`plugin_entry_rules`."""
     sources = (spec.host_address, spec.node_address("gateway-0"))
     rules = [nft.saddr(source) + nft.daddr(spec.cluster_cidr) + nft.MASQUERADE for source in sources]
     return {nft.Chain(ENTRY.lower(), "postrouting", nft.POSTROUTING, nft.SRCNAT, "nat"): rules}
 
 
-def nftables_chains(spec: Spec, uplinks: Sequence[str] = (), version: int = 4) -> "dict[Chain, list[bytes]]":
+def nftables_chains(spec: Spec, uplinks: Sequence[str] = (), version: int = 4) -> dict[Chain, list[bytes]]:
     """Return the nftables equivalent of :func:`filter_rules`, as encoded rules by chain, in a table named after the
     bridge.
 

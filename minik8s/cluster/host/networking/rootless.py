@@ -25,7 +25,6 @@ import warnings
 from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_network
 from pathlib import Path
-from typing import TypeVar
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import remedies
@@ -49,7 +48,6 @@ _TCP_RULE_PRIORITY = 40000
 _DNS_RULE_PRIORITY = 40001
 _DNS_PORT = 53
 
-T = TypeVar("T")
 _is_inside = False
 
 _SUBORDINATE_IDS = (1 << 16) - 1
@@ -68,7 +66,7 @@ class RootlessUnavailable(ClusterError):
     """This host does not allow the user to create the namespaces for rootless mode. The message says why."""
 
 
-def inside(home: Home, work: Callable[[], T], *, member: int = 0) -> T:
+def inside[T](home: Home, work: Callable[[], T], *, member: int = 0) -> T:
     """Run ``work`` in the cluster's user and mount namespaces, creating them if needed, and return its result or raise
     its exception.
 
@@ -94,19 +92,19 @@ def inside(home: Home, work: Callable[[], T], *, member: int = 0) -> T:
     return _run_in_fork(enter_and_work)
 
 
-def inside_host_network(home: Home, work: Callable[[], T]) -> T:
+def inside_host_network[T](home: Home, work: Callable[[], T]) -> T:
     """Run ``work`` like :func:`inside`, but in the network namespace that holds the cluster's bridge."""
     return inside(home, lambda: _work_in_host(work))
 
 
-def in_host(work: Callable[[], T]) -> T:
+def in_host[T](work: Callable[[], T]) -> T:
     """Run ``work`` in a fork in the bridge's network namespace. The caller must already be in the cluster's user
     namespace.
     """
     return _run_in_fork(lambda: _work_in_host(work))
 
 
-def _work_in_host(work: Callable[[], T]) -> T:
+def _work_in_host[T](work: Callable[[], T]) -> T:
     enter_host()
     return work()
 
@@ -129,7 +127,7 @@ def enter_host() -> None:
     netns.enter(HOST_PATH)
 
 
-def _run_in_fork(work: Callable[[], T]) -> T:
+def _run_in_fork[T](work: Callable[[], T]) -> T:
     """Run ``work`` in a child process, and return its result or raise its exception."""
     reading, writing = os.pipe()
     sys.stdout.flush()
@@ -158,7 +156,7 @@ def _run_in_fork(work: Callable[[], T]) -> T:
     return result
 
 
-def _send_result(work: Callable[[], T], writing: int) -> None:
+def _send_result[T](work: Callable[[], T], writing: int) -> None:
     """In the child: run ``work``, write its pickled result and exception to the pipe ``writing``, and exit."""
     os.setpgid(0, 0)  # or Ctrl-C would arrive twice: from the terminal and from the parent
     result = None
@@ -273,7 +271,7 @@ def _mount_private_run() -> None:
     os.mkdir("/run/netns")
 
 
-def _start_id_mapper(user: int, group: int) -> "subprocess.Popen[bytes] | None":
+def _start_id_mapper(user: int, group: int) -> subprocess.Popen[bytes] | None:
     """Start the helper process that sets up the id mappings of the user namespace that we are about to create.
 
     When it reads a line on its stdin, it maps the user to id 0 and the subordinate ids to 1 and up. Return None if

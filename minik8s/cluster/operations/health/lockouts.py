@@ -68,7 +68,7 @@ async def find(provider: Diagnosis) -> list[Lockout]:
         config = Config.load(str(provider.kubeconfig))
         async with Client(config, user_agent="mk8s-probe", timeout=_READ_TIMEOUT, http2=True) as client:
             return await _find(client, provider)
-    except (ConfigError, TransportError, TimeoutError):
+    except ConfigError, TransportError, TimeoutError:
         return []  # the callers report an API server that they cannot reach
 
 

@@ -142,7 +142,7 @@ async def _api_ready(client: Client) -> None:
         try:
             await client.request("GET", "/readyz", timeout=_REQUEST_TIMEOUT)
             return
-        except (ApiError, TransportError):
+        except ApiError, TransportError:
             # A relay in front of the server accepts each connection, so each failed poll begins a TLS handshake.
             affordable = min((time.thread_time() - cpu_before) / _POLL_CPU_SHARE, 0.2)
             await asyncio.sleep(_poll_interval(began, max(0.03, affordable)))

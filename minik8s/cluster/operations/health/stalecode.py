@@ -16,6 +16,6 @@ def warning(home: Home) -> str:
         # The supervisor knows only of the modules that it has loaded itself.
         is_newer = installation.last_change() > (home.run / "supervisor.pid").stat().st_mtime
         is_stale = is_newer or loadedcode.is_outdated(control.ask_once(home, {"do": "status"}, timeout=_TIMEOUT))
-    except (ClusterError, OSError):
+    except ClusterError, OSError:
         return ""
     return loadedcode.advice(home.name) if is_stale else ""

@@ -192,6 +192,6 @@ async def _api_reaches_store(provider: Handle) -> bool:
     try:
         async with Client(Config.load(str(provider.kubeconfig)), user_agent="mk8s-up") as client:
             await client.request("GET", "/readyz/etcd")
-    except (ApiError, ConfigError, TransportError):
+    except ApiError, ConfigError, TransportError:
         return False
     return True

@@ -61,7 +61,7 @@ class Status:
     paused: list[str] = field(default_factory=list)
     partitioned: list[str] = field(default_factory=list)
     #: Empty unless other machines may join. The count leaves out an external etcd, and is None if it is unknown here.
-    machines: "list[Machine]" = field(default_factory=list)
+    machines: list[Machine] = field(default_factory=list)
     spare_control_planes: int | None = None
     snapshots: str = ""
     #: Unlike problems, these leave the cluster healthy.
@@ -177,7 +177,7 @@ async def _add_machines(report: Status, home: Home, spec: Spec) -> None:
             report.problems.append(_unready_control_plane(machine, report, spec))
 
 
-def _unready_control_plane(plane: "Machine", report: Status, spec: Spec) -> str:
+def _unready_control_plane(plane: Machine, report: Status, spec: Spec) -> str:
     """Advise a removal only where ``node remove`` works, and for a machine of which no part is seen to run."""
     problem = f"control plane {plane.name} is not ready"
     if spec.role.runs_control_plane and plane.name == machine_name(spec):

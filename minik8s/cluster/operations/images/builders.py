@@ -53,7 +53,7 @@ class Docker:
     exports_uncompressed = False
     _build_flags: tuple[str, ...] = ()
     #: The help of ``build``, which :meth:`refusal` asks for.
-    _usage: "Future[programs.Result] | None" = None
+    _usage: Future[programs.Result] | None = None
 
     def refusal(self) -> str:
         """Return why the installed program cannot build, or an empty string."""
@@ -219,7 +219,7 @@ def _name_suffix(name: str, image: LocalImage) -> str:
     return next((f":{full}" for full in image.names if f"/{full}".endswith(endings)), "")
 
 
-def _scratch() -> "tempfile.TemporaryDirectory[str]":
+def _scratch() -> tempfile.TemporaryDirectory[str]:
     """Return a directory that the builder can write to. Docker's snap has its own ``/tmp``, and no hidden files."""
     return tempfile.TemporaryDirectory(prefix="mk8s-build-", dir=Path.home() if dockerhost.is_snap() else None)
 

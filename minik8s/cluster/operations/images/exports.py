@@ -57,7 +57,7 @@ def recall_digests(file: Path) -> dict[str, str]:
     """Return what :func:`remember_digests` has written. Losing it costs one whole export."""
     try:
         return dict(orjson.loads(file.read_bytes()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return {}
 
 

@@ -86,7 +86,7 @@ def _await_machines(home: Home, spec: Spec, progress: Progress, timeout: float |
         ports.release()
     try:
         _wait(awaited, progress, timeout)
-    except (ClusterError, KeyboardInterrupt):
+    except ClusterError, KeyboardInterrupt:
         if control.supervisor_alive(home):
             progress.note(f"this machine keeps trying; to stop it: mk8s down --name {home.name}")
         raise

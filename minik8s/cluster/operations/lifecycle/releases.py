@@ -99,7 +99,7 @@ def _fetch(binary: Path, progress: Progress) -> None:
         partial.replace(binary)
 
 
-def _with_progress(response: "httpx.Response", progress: Progress) -> Iterator[bytes]:
+def _with_progress(response: httpx.Response, progress: Progress) -> Iterator[bytes]:
     """Yield the body, with a note for every 25 MB."""
     length = response.headers.get("content-length")
     total = f" of {int(length) // 1_000_000}" if length else ""
@@ -127,7 +127,7 @@ def _first_word(version: str, path: str) -> str:
     return words[0] if words else ""
 
 
-def _get(version: str, path: str) -> "AbstractContextManager[httpx.Response]":
+def _get(version: str, path: str) -> AbstractContextManager[httpx.Response]:
     from minik8s.cluster.operations.lifecycle import releasesite  # noqa: PLC0415
 
     return releasesite.get(version, path, _MIRROR)

@@ -4,7 +4,7 @@ import asyncio
 import shlex
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -23,8 +23,6 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import JoinedControlPlane, Worker
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.util.errors import error_text
-
-_T = TypeVar("_T")
 
 
 def add(home: Home, progress: Progress, *, dry_run: bool = False) -> list[str]:
@@ -162,7 +160,7 @@ def _losses(home: Home, node: str, pods: list[Object]) -> list[str]:
     return nodedata.losses(home, node, _evictable(pods, node), _ask(membership.listed(home, "persistentvolumes")))
 
 
-def _ask(requests: Coroutine[Any, Any, _T]) -> _T:
+def _ask[T](requests: Coroutine[Any, Any, T]) -> T:
     try:
         return asyncio.run(requests)
     except (ApiError, TransportError) as error:

@@ -44,7 +44,7 @@ class TemporaryHome:
     """
 
     folder: Path
-    keeper: "subprocess.Popen[bytes]"
+    keeper: subprocess.Popen[bytes]
 
     def end(self) -> None:
         try:
@@ -62,7 +62,7 @@ class Temporary:
     """
 
     home: Home
-    spec: "Spec"
+    spec: Spec
     kept: TemporaryHome
 
     @property
@@ -74,7 +74,7 @@ class Temporary:
         self.kept.end()
 
 
-def start(options: "UpOptions", progress: Progress, file: "ClusterConfigFile | None" = None) -> Temporary:
+def start(options: UpOptions, progress: Progress, file: ClusterConfigFile | None = None) -> Temporary:
     """Start a temporary cluster named :data:`NAME`. Raises ClusterError, and then leaves nothing behind."""
     temporary_home = create_home()
     try:

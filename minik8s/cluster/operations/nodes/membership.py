@@ -93,7 +93,7 @@ async def is_unreachable_remote(home: Home, node: str, *, may_be_gone: bool = Fa
     return True
 
 
-async def _other_control_plane(client: Client, spec: Spec, name: str) -> "ControlPlane | None":
+async def _other_control_plane(client: Client, spec: Spec, name: str) -> ControlPlane | None:
     """Return the control plane with this name or node, unless it is this machine."""
     others = [plane for plane in await controlplanes.listed(client) if plane.name != machine.name(spec)]
     return next((plane for plane in others if name in (plane.name, *plane.nodes)), None)
@@ -193,7 +193,7 @@ async def withdraw(home: Home) -> None:
 
 
 @contextlib.asynccontextmanager
-async def _leaving(home: Home, spec: Spec) -> AsyncIterator["Client"]:
+async def _leaving(home: Home, spec: Spec) -> AsyncIterator[Client]:
     try:
         async with asyncio.timeout(_LEAVE_TIMEOUT), _admin(home) as client:
             yield client

@@ -30,7 +30,7 @@ class Restarts(NamedTuple):
     excused: Collection[str] = ()
 
     @classmethod
-    def from_now(cls, cluster: Diagnosis) -> "Restarts":
+    def from_now(cls, cluster: Diagnosis) -> Restarts:
         return cls(time.time(), [name for name, state in cluster.components.states().items() if state != RUNNING])
 
 

@@ -19,7 +19,7 @@ class Replicas(NamedTuple):
     available: int
 
     @classmethod
-    def of(cls, owner: Object) -> "Replicas":
+    def of(cls, owner: Object) -> Replicas:
         """A pod that only waits out its ``minReadySeconds``, which may be long, counts as available."""
         status = owner.get("status", {})
         desired = owner["spec"].get("replicas", status.get("desiredNumberScheduled", 0))

@@ -108,7 +108,7 @@ class Start:
             self._watch().require_writable()
         self.is_usable = True
 
-    def _watch(self) -> "StartWatch":
+    def _watch(self) -> StartWatch:
         if self._started_watch is None:
             self._started_watch = StartWatch(self.diagnosis, self.startup.progress, self._starts_before)
         return self._started_watch

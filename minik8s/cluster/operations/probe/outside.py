@@ -42,7 +42,7 @@ def resolve(name: str) -> set[str]:
     """Return the machine's IPv4 addresses for a name; none if it does not resolve."""
     try:
         return {str(entry[4][0]) for entry in socket.getaddrinfo(f"{name}.", None, socket.AF_INET)}
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return set()
 
 

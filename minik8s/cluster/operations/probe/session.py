@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Collection
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import orjson
 
@@ -15,8 +15,6 @@ from minik8s.cluster.operations.probe.results import Failed, Pending, Skipped
 from minik8s.cluster.providers.interface import Diagnosis
 from minik8s.kubeclient import ApiError, Client, ResourceClient, TransportError, streams
 from minik8s.util import wait
-
-_T = TypeVar("_T")
 
 REQUEST_ERRORS = (ApiError, TransportError, TimeoutError)
 #: The codes with which webhooks, Pod Security and quotas, and admission policies refuse.
@@ -88,7 +86,7 @@ class Session:
 
         return await self.retry(attempt)  # after a restart, a webhook may need a moment
 
-    async def retry(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
+    async def retry[T](self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Repeat an attempt while it raises Pending or a request fails. After the timeout, raise what it last saw."""
         last = ""
         async for _ in wait.AsyncAttempts(self.timeout, lambda elapsed: min(0.1 + elapsed / 10, 1.0)):

@@ -372,7 +372,7 @@ def _restored_spec(staged: Home) -> Spec:
     try:
         spec = Spec.from_dict(orjson.loads(staged.spec_file.read_bytes()))
         is_valid = datadirs.peer_urls(staged, spec) and not any(map(names.dns1123_subdomain, spec.all_node_names))
-    except (ClusterError, ValueError, TypeError, KeyError, AttributeError):
+    except ClusterError, ValueError, TypeError, KeyError, AttributeError:
         is_valid = False
     if not is_valid:
         raise archive.InvalidArchive(f"{staged.spec_file.name} is invalid")

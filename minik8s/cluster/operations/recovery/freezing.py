@@ -79,7 +79,7 @@ class _Kubelet:
             self._connection.sendall(orjson.dumps(request) + b"\n")
             with self._connection.makefile("rb") as replies:
                 reply: dict[str, Any] = orjson.loads(replies.readline())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             raise self.refusal("its kubelet does not answer") from None
         if "error" in reply:
             raise self.refusal(reply["error"])

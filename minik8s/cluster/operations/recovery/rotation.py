@@ -177,7 +177,7 @@ async def _other_control_planes(client: Client, home: Home, spec: Spec) -> list[
         async with asyncio.timeout(STALL_TIMEOUT):
             await client.wait_ready()
         others = [plane for plane in await controlplanes.listed(client) if plane.name != machine.name(spec)]
-    except (ApiError, TransportError, TimeoutError):
+    except ApiError, TransportError, TimeoutError:
         raise ClusterError(f"the API server does not answer; see: mk8s status --name {home.name}") from None
     if origin := next((plane for plane in others if plane.bridged), None):
         raise ClusterError(

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 @asynccontextmanager
-async def client(home: Home, member: str, consequence: str) -> AsyncIterator["Client"]:
+async def client(home: Home, member: str, consequence: str) -> AsyncIterator[Client]:
     """Yield a client of ``member``. A request that fails raises a ClusterError that names the ``consequence``."""
     try:
         async with snapshots.store(home, member) as opened:
@@ -32,7 +32,7 @@ async def write(home: Home, member: str, changes: Mapping[str, bytes | None]) ->
         await apply(opened, changes)
 
 
-async def apply(store: "Client", changes: Mapping[str, bytes | None]) -> None:
+async def apply(store: Client, changes: Mapping[str, bytes | None]) -> None:
     for key, value in changes.items():
         body = {"key": b64encode(key.encode(errors="surrogateescape")).decode()}
         if value is None:

@@ -78,6 +78,6 @@ async def answers(home: Home, member: str) -> bool:
     try:
         async with snapshots.store(home, member) as client:
             await client.json("POST", "/v3/kv/range", body={"key": "AA=="})
-    except (ApiError, TransportError):
+    except ApiError, TransportError:
         return False
     return True

@@ -148,7 +148,7 @@ async def _read_live(home: Home, member: str, *, serializable: bool = True) -> d
     try:
         async with snapshots.store(home, member) as client:
             return await snapshots.take(client, serializable=serializable)
-    except (ApiError, TransportError):
+    except ApiError, TransportError:
         return None
 
 
@@ -165,7 +165,7 @@ def corrupt_keys(values: Mapping[str, bytes]) -> set[str]:
 def _is_object(value: bytes) -> bool:
     try:
         return isinstance(orjson.loads(value)["metadata"], dict)
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return False
 
 

@@ -46,7 +46,7 @@ async def is_full(home: Home) -> bool:
         try:
             async with snapshots.store(home, member) as client:
                 return bool(await _alarms(client))
-        except (ApiError, TransportError):
+        except ApiError, TransportError:
             continue
     return False
 
@@ -111,11 +111,11 @@ async def _compact(home: Home, progress: Progress) -> None:
         progress.note("it will soon be full again: delete objects, or raise its flag --quota-backend-bytes")
 
 
-async def _status(client: "Client") -> Any:
+async def _status(client: Client) -> Any:
     return await client.json("POST", "/v3/maintenance/status", body={}, timeout=_TIMEOUT)
 
 
-async def _alarms(client: "Client") -> list[dict[str, str]]:
+async def _alarms(client: Client) -> list[dict[str, str]]:
     answer = await client.json("POST", "/v3/maintenance/alarm", body={"action": "GET"}, timeout=_TIMEOUT)
     return [alarm for alarm in answer.get("alarms", ()) if alarm.get("alarm") == "NOSPACE"]
 
@@ -124,12 +124,12 @@ async def _answers(home: Home, member: str) -> bool:
     try:
         async with snapshots.store(home, member) as client:
             await _status(client)
-    except (ApiError, TransportError):
+    except ApiError, TransportError:
         return False
     return True
 
 
-async def _drop_history(client: "Client") -> None:
+async def _drop_history(client: Client) -> None:
     revision = (await client.json("POST", "/v3/kv/range", body={"key": "AA=="}))["header"]["revision"]
     try:
         body = {"revision": revision, "physical": True}
@@ -152,14 +152,14 @@ async def _defragment(home: Home, member: str, progress: Progress) -> None:
         await client.json("POST", "/v3/maintenance/defragment", body={}, timeout=_LONG_TIMEOUT)
 
 
-async def _quota(client: "Client") -> int:
+async def _quota(client: Client) -> int:
     match = _QUOTA.search((await client.request("GET", "/metrics")).content)
     if match is None:
         raise ClusterError("the store does not report its quota: use etcdctl alarm disarm")
     return int(float(match[1]))
 
 
-async def _largest(client: "Client") -> str:
+async def _largest(client: Client) -> str:
     """Name the key prefixes, a resource and its namespace, whose values take the most room."""
     sizes: Counter[str] = Counter()
     start, end = _OBJECTS

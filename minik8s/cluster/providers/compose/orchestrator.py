@@ -26,7 +26,7 @@ class ComposeOrchestrator(Orchestrator):
         return provision.desired_spec(options, home, stored)
 
     def configure(
-        self, options: UpOptions, config: "Cluster", folder: Path, *, has_image: bool
+        self, options: UpOptions, config: Cluster, folder: Path, *, has_image: bool
     ) -> tuple[UpOptions, list[str]]:
         from minik8s.cluster.providers.compose import clusterfile  # noqa: PLC0415 - pydantic is slow to import
 

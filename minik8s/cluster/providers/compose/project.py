@@ -85,7 +85,7 @@ class Project:
             api = docker.APIClient(base_url=self.endpoint, version=self._api_version, timeout=_ENGINE_TIMEOUT)
             self._api_version = api.api_version  # to report it, the engine runs several programs
             api.ping()
-        except (docker.errors.DockerException, OSError):
+        except docker.errors.DockerException, OSError:
             path = self.endpoint.removeprefix("unix://")
             is_forbidden = os.path.exists(path) and not os.access(path, os.W_OK)
             reason = "refuses this user" if is_forbidden else "does not answer: start it"

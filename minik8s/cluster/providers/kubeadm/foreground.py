@@ -35,7 +35,7 @@ def static_pod(
         try:
             container = reader.load(hider.stdout.read(), f"{pod}.yaml")["spec"]["containers"][0]
             command = [*container["command"], *container.get("args", ())]
-        except (reader.ReadError, LookupError, TypeError):
+        except reader.ReadError, LookupError, TypeError:
             raise ClusterError(f"{node} has no valid manifest {pod}.yaml; does it run in another terminal?") from None
         variables = [f"{each['name']}={each.get('value', '')}" for each in container.get("env", ())]
         variables += ["PYTHONUNBUFFERED=1", f"{debugging.ADDRESS_VARIABLE}={debug_address}"]

@@ -83,7 +83,7 @@ def arguments(node_files: Path, name: str) -> list[str]:
     try:
         container = reader.load_file(str(node_files / _MANIFESTS / f"{name}.yaml"))["spec"]["containers"][0]
         return [str(word) for word in container["command"] + container.get("args", [])]
-    except (OSError, reader.ReadError, LookupError, TypeError, AttributeError):
+    except OSError, reader.ReadError, LookupError, TypeError, AttributeError:
         return []
 
 
@@ -93,7 +93,7 @@ def store_directory(node_files: Path) -> Path:
     root = node_files.resolve() / "root"
     try:
         path = _data_host_path(reader.load_file(str(manifest))["spec"]) if manifest.exists() else _ETCD_DATA
-    except (reader.ReadError, LookupError, TypeError, ValueError, AttributeError):
+    except reader.ReadError, LookupError, TypeError, ValueError, AttributeError:
         raise ClusterError(f"{manifest} names no --data-dir in a hostPath volume: correct it") from None
     relative = path.lstrip("/")
     if (root / relative).resolve() != root / relative:

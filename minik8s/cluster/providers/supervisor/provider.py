@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster.host.networking import rootless
@@ -19,8 +18,6 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Rootless
 from minik8s.componentbase import clock
-
-_T = TypeVar("_T")
 
 
 class SupervisedProvider(Provider):
@@ -50,7 +47,7 @@ class SupervisedProvider(Provider):
     def runs_too_old_release(self) -> bool:
         return releases.runs_too_old(self.home)
 
-    def in_network(self, work: Callable[[], _T]) -> _T:
+    def in_network[T](self, work: Callable[[], T]) -> T:
         if not isinstance(self.spec.network, Rootless) or not self.is_running():
             return work()
         return rootless.inside_host_network(self.home, work)

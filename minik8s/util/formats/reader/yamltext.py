@@ -18,7 +18,7 @@ def line_of(text: str, first_line: int, path: Sequence[str | int]) -> int:
     """Return the line of a field in a document, or of its nearest existing parent."""
     try:
         return Events(text, "", first_line).find(path) if text else first_line
-    except (yaml.YAMLError, ReadError):  # JSON that is not YAML
+    except yaml.YAMLError, ReadError:  # JSON that is not YAML
         return first_line
 
 

@@ -103,7 +103,7 @@ class Player:
         else:
             try:
                 expected = changed(self._base, step.change)
-            except (LookupError, TypeError, AttributeError):  # the server has dropped what holds the field
+            except LookupError, TypeError, AttributeError:  # the server has dropped what holds the field
                 expected = self._base
         if step.verb in ("store", "set-status") or (step.verb == "create" and not step.change):
             self._base = answer

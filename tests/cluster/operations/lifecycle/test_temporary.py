@@ -27,7 +27,7 @@ time.sleep(1000)
 """
 
 
-def start(home: Path) -> tuple["subprocess.Popen[str]", int, list[int]]:
+def start(home: Path) -> tuple[subprocess.Popen[str], int, list[int]]:
     """Start an owner process. Return it, the reaper's pid and the cluster's pids."""
     environment = {**os.environ, "MK8S_HOME": str(home)}
     wanting = subprocess.Popen([sys.executable, "-c", WANT], stdout=subprocess.PIPE, text=True, env=environment)

@@ -41,7 +41,7 @@ class Result:
     changed: bool
 
 
-def up(flags: UpOptions, progress: Progress, file: "ClusterConfigFile | None" = None) -> Result:
+def up(flags: UpOptions, progress: Progress, file: ClusterConfigFile | None = None) -> Result:
     """Start a cluster and wait until it is usable. The ``flags`` take precedence over the ``file``.
 
     On failure or interruption, stop everything that was started; a cluster that was already running keeps running. So

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from minik8s.cluster.host.networking import network, rootless
 from minik8s.cluster.state.home import Home
@@ -11,10 +10,8 @@ from minik8s.cluster.state.variants import Rootless
 from minik8s.util.host import system
 from minik8s.util.linux.privileges import has_root
 
-_T = TypeVar("_T")
 
-
-def with_network_rights(home: Home, stored: Spec | None, runtime: str | None, work: Callable[[str], _T]) -> _T:
+def with_network_rights[T](home: Home, stored: Spec | None, runtime: str | None, work: Callable[[str], T]) -> T:
     """Call ``work``, without root in a fork. It gets the reason, if any, why nodes have no networks of their own."""
     # The Docker engine runs as root, and its containers cannot join a user's network namespace.
     would_be_rootless = system.LINUX and runtime != "docker" and not has_root()
