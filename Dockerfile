@@ -1,6 +1,6 @@
 # One image for every component: `docker run IMAGE python -m minik8s.apiserver --help`. By itself it is a cluster of one node.
 # Dependencies come in the versions of dependencies.lock from PyPI, or from wheels/ where that is out of reach (deploy/fetch-wheels.sh).
-ARG BASE=python:3.13-slim
+ARG BASE=python:3.14-slim
 
 FROM ${BASE} AS system
 # A node needs routes and a packet filter, `mk8s edit` an editor, and the examples Redis and MariaDB. A base may have them already.

@@ -41,7 +41,7 @@ runs:
       shell: bash
       env:
         INPUTS: ${{ toJSON(inputs) }}
-      # Ubuntu 22.04's Python is too old, but its tool cache has later ones.
+      # The runner's own Python may be too old, but its tool cache has later ones.
       run: |
-        for python in "$RUNNER_TOOL_CACHE"/Python/3.1[1-4].*/*/bin; do PATH=$PATH:$python; done
+        for python in "$RUNNER_TOOL_CACHE"/Python/3.14.*/*/bin; do PATH=$PATH:$python; done
         "$GITHUB_ACTION_PATH/mk8s" kind action

@@ -103,7 +103,7 @@ services:
     build:
       context: .
       args:
-        BASE: ${MK8S_BASE:-python:3.13-slim}
+        BASE: ${MK8S_BASE:-python:3.14-slim}
     network_mode: none
     tmpfs: *no-volume
     environment: {MK8S_SERVICE_CIDR: &services "${MK8S_SERVICE_CIDR:-10.96.0.0/16}"}

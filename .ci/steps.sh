@@ -33,8 +33,8 @@ run_steps() {
         echo "error: $0 installs packages and starts engines, so it needs root" >&2
         exit 2
     fi
-    # Prefer the distribution's Python for .venv: it is built with PGO, and a version manager's default build is slower.
-    PATH=/usr/bin:$PATH MK8S_EXTRA=dev ./mk8s --help >/dev/null
+    # Prefer the machine's Python for .venv: a version manager's is in root's home, and plain users cannot run it.
+    PATH=/usr/local/bin:/usr/bin:$PATH MK8S_EXTRA=dev ./mk8s --help >/dev/null
     .venv/bin/python -c 'from tests.runner.prerequisites import SUITE, ensure; exit(ensure(SUITE) or 0)'
 
     local name began code failed=0 results=()

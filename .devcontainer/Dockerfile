@@ -2,7 +2,7 @@
 #
 # devcontainer.json makes the container privileged, since a cluster creates namespaces and mounts. It has two volumes:
 # the home directory, so that clusters and the course outlive a rebuild, and .venv, which the host may have too.
-FROM python:3.13-slim
+FROM python:3.14-slim
 
 COPY install-packages.sh /tmp/
 RUN sh /tmp/install-packages.sh

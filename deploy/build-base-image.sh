@@ -4,10 +4,10 @@
 set -euo pipefail
 
 tag=${1:-mk8s.local/base}
-suite=${SUITE:-trixie}
+suite=${SUITE:-forky}  # the first with Python 3.14
 mirror=${MIRROR:-http://deb.debian.org/debian}
 # Python, CA certificates for registries, a web server for tests, and what the Dockerfile would install.
-packages=python3,python3-venv,ca-certificates,busybox-static
+packages=python3.14-venv,ca-certificates,busybox-static
 packages+=,iproute2,iptables,conntrack,mount,curl,nano,redis-server,mariadb-server-core,mariadb-client-core
 
 if docker image inspect "$tag" >/dev/null 2>&1; then
@@ -25,6 +25,7 @@ trap 'rm -rf --one-file-system "$root"' EXIT
     exit 1
 }
 rm -f "$root.log"
+ln -s /usr/bin/python3.14 "$root/usr/local/bin/python3"  # Debian's default may be a later one
 # Documentation, translations and package lists are a third of it and no use in a container.
 rm -rf "$root"/usr/share/{doc,man,info,locale,zoneinfo} "$root"/var/{cache/apt,lib/apt/lists,log}/*
 tar --create --directory "$root" --one-file-system . | docker import --change 'CMD ["/bin/sh"]' - "$tag" >/dev/null

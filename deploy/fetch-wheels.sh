@@ -3,7 +3,7 @@
 # usage: [MK8S_BASE=IMAGE] deploy/fetch-wheels.sh [FOLDER]      by default wheels/, where the Dockerfile looks for them
 set -euo pipefail
 
-base=${MK8S_BASE:-python:3.13-slim}
+base=${MK8S_BASE:-python:3.14-slim}
 root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
 folder=${1:-$root/wheels}
 

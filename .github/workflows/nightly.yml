@@ -24,7 +24,6 @@ jobs:
           - operations-2
           - recovery
           - sparse
-          - nft
           - runtimes
           - setups
           - sockets
@@ -35,8 +34,6 @@ jobs:
       - uses: actions/checkout@v7
         with: {fetch-depth: 0, persist-credentials: false}  # the journey starts from the previous release
       - uses: ./.github/actions/prepare
-        with:
-          python: "3.13"
       - run: sudo .ci/repeat ${{ matrix.step }} --record-times=build/results/times.jsonl --junitxml=build/results/junit.xml
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}

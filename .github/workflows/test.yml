@@ -15,22 +15,16 @@ jobs:
       fail-fast: false
       matrix:
         step: [user, checks, root, components, clusters, compose, journey]
-        python: ["3.13"]
-        include:
-          - {step: user, python: "3.12"}
-          - {step: root, python: "3.11"}
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7
         with: {fetch-depth: 0, persist-credentials: false}  # the journey starts from the previous release
       - uses: ./.github/actions/prepare
-        with:
-          python: ${{ matrix.python }}
       - run: sudo .ci/run ${{ matrix.step }} --record-times=build/results/times.jsonl --junitxml=build/results/junit.xml
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
-          name: ${{ matrix.step }}-${{ matrix.python }}
+          name: ${{ matrix.step }}
           path: build/results
           if-no-files-found: ignore

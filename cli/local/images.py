@@ -99,7 +99,7 @@ class ImageBuildOptions(RestartFlags):
     examples="""
     mk8s image build . -f Dockerfile -t shop:1 --restart
     mk8s image build . -f Dockerfile -t shop:1 --target test -- --no-cache
-    mk8s image build . -t shop:1 --from python:3.13-slim --to /app --cmd 'python /app/main.py'
+    mk8s image build . -t shop:1 --from python:3.14-slim --to /app --cmd 'python /app/main.py'
     mk8s image build ./out -t shop:1.2 --cmd '/server --port 80' --env MODE=test
     mk8s image build . -t operator:1 --from mk8s.local/host --to /app --cmd 'python3 /app/main.py'
     """,

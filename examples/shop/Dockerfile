@@ -1,8 +1,8 @@
-FROM python:3.13-slim AS packages
+FROM python:3.14-slim AS packages
 COPY requirements.txt /
 RUN pip install --no-cache-dir --target /packages -r /requirements.txt
 
-FROM python:3.13-slim
+FROM python:3.14-slim
 COPY --from=packages /packages /packages
 ENV PYTHONPATH=/packages
 WORKDIR /app

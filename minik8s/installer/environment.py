@@ -8,6 +8,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import sys
 import sysconfig
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
@@ -45,13 +46,25 @@ def main(root: str, venv: str, extra: str) -> int:
     return 0
 
 
+def run_uv(root: str, venv: str, *arguments: str) -> int:
+    """Run uv with pip's settings, and return its exit code. ``./mk8s`` calls this to get a Python that is new enough."""
+    try:
+        return subprocess.call([find_uv(Path(root), Path(venv), Index(Path(venv))), *arguments])
+    except KeyboardInterrupt:
+        return 130
+    except (LookupError, OSError, ValueError, configparser.Error) as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 1
+
+
 def _update(root: Path, venv: Path, extra: str) -> None:
     groups: dict[str, list[str]] = lock.ranges(root) | {"base": []}
     if extra not in groups:
         raise LookupError(f"minik8s has no extra {extra!r}: see optional-dependencies in pyproject.toml")
     pins = lock.pins(root, ["pip", "base", extra])
     packages = Path(sysconfig.get_path("purelib", "venv", {"base": str(venv)}))
-    if not (packages.is_dir() and _version(venv / "bin/python")):  # its Python may be upgraded away
+    # Its Python may be gone, or too old. The packages of an earlier one stay, for the clusters that still run on it.
+    if not packages.is_dir() or _version(venv / "bin/python")[:2] != [*sys.version_info[:2]]:
         for path in [*venv.glob(".mk8s-*"), venv / "bin/python", *venv.glob("bin/python3*")]:
             path.unlink(missing_ok=True)
         EnvBuilder(symlinks=True).create(venv)

@@ -1,4 +1,4 @@
-"""A plain user's machine with examples/shop, and a registry on loopback that has a stand-in for ``python:3.13-slim``.
+"""A plain user's machine with examples/shop, and a registry on loopback that has a stand-in for ``python:3.14-slim``.
 
 The stand-in is this machine's Python. Its pip installs from wheels that are repacked from this environment.
 """
@@ -37,7 +37,7 @@ _PIP = b'#!/bin/sh\nPYTHONPATH=/opt PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels exec p
 
 def localized(text):
     """Return a page or a Dockerfile with the stand-in in place of the public image."""
-    return text.replace("python:3.13-slim", BASE).replace("--python-version 3.13", f"--python-version {VERSION}")
+    return text.replace("python:3.14-slim", BASE).replace("--python-version 3.14", f"--python-version {VERSION}")
 
 
 def _write_wheels(folder):

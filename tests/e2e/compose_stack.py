@@ -32,7 +32,7 @@ MARKS = [
 PROJECT = "clone"
 IMAGE = "mk8s.local/minik8s"
 #: The only stand-in: an image of Debian's packages gets this name, since the tests reach no registry.
-BASE = "python:3.13-slim"
+BASE = "python:3.14-slim"
 #: Whoever owns the clone: not root, who runs the engine.
 OWNER = 12345
 #: Shared by all clones, like the guest's disk: building the base image takes minutes.

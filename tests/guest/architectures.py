@@ -51,7 +51,7 @@ AMD64 = Architecture(
         *("docker-buildx", "docker-compose", "containernetworking-plugins"),
         *("ipvsadm", "kubectl"),
     ),
-    images=("nginx:latest", "redis:latest", "postgres:latest", "python:3.13-slim"),
+    images=("nginx:latest", "redis:latest", "postgres:latest", "python:3.14-slim"),
     emulator=_pc,
 )
 #: With pages of 16 KiB, as on a Raspberry Pi 5.

@@ -96,6 +96,17 @@ def install(*packages: str) -> str:
     return f"apt-get install -y -qq --no-install-recommends {' '.join(packages)}"
 
 
+def install_python() -> str:
+    """Return the commands that make ``python3`` 3.14. A user's ``./mk8s`` would download it, but a guest cannot."""
+    return f"""
+    echo 'deb {MIRROR} forky main' >/etc/apt/sources.list.d/forky.list
+    printf 'Package: *\\nPin: release n=forky\\nPin-Priority: 1\\n' >/etc/apt/preferences.d/forky
+    apt-get update -qq
+    {install("--target-release=forky", "python3.14-venv")}
+    ln -s /usr/bin/python3.14 /usr/local/bin/python3
+    """
+
+
 def cached(name: str, recipe: str, build: Callable[[Path], None]) -> Path:
     """The directory that ``build`` fills. It is built again when the recipe changes."""
     target = CACHE / f"{name}-{hashlib.sha256(recipe.encode()).hexdigest()[:12]}"

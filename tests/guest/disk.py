@@ -16,7 +16,7 @@ PYTEST = "/opt/pytest"
 
 _PACKAGES = (
     "systemd", "systemd-sysv", "systemd-resolved", "udev", "dbus", "dbus-user-session", "libpam-systemd", "polkitd", "kmod",
-    "zstd", "initramfs-tools", "ca-certificates", "openssh-server", "sudo", "procps", "curl", "python3-venv", "iptables",
+    "zstd", "initramfs-tools", "ca-certificates", "openssh-server", "sudo", "procps", "curl", "iptables",
     "nftables", "conntrack", "iproute2", "uidmap", "dnsmasq-base", "docker.io", "docker-cli", "containerd",
 )  # fmt: skip
 _INSTALL = """
@@ -52,7 +52,7 @@ fi
 
 
 def system_root(architecture: Architecture) -> Path:
-    script = _INSTALL.format(install=chroot.install(*_PACKAGES, *architecture.packages))
+    script = _INSTALL.format(install=chroot.install(*_PACKAGES, *architecture.packages) + chroot.install_python())
 
     def build(root: Path) -> None:
         chroot.call("cp", "-a", "-T", chroot.minimal_root(architecture.name), root)

@@ -99,11 +99,12 @@ POSTGRES = Image(
 )
 #: The base of our Dockerfile, with the packages that it would otherwise fetch.
 PYTHON = Image(
-    "python:3.13-slim",
+    "python:3.14-slim",
     chroot.install(
-        *("python3-venv", "iproute2", "iptables", "conntrack", "mount", "ca-certificates", "curl", "nano"),
+        *("iproute2", "iptables", "conntrack", "mount", "ca-certificates", "curl", "nano"),
         *("redis-server", "mariadb-server-core", "mariadb-client-core"),
-    ),
+    )
+    + chroot.install_python(),
     {"Cmd": ["python3"]},
 )
 IMAGES = (NGINX, REDIS, POSTGRES, PYTHON)

@@ -1,4 +1,4 @@
-"""``docker compose up`` as a plain user: the image is built on ``python:3.13-slim``, pulled from the mock Docker Hub."""
+"""``docker compose up`` as a plain user: the image is built on ``python:3.14-slim``, pulled from the mock Docker Hub."""
 
 COMPOSE = "docker compose -f docker-compose.yml -f small.yml"
 MK8S = "./mk8s --kubeconfig kubeconfig"

@@ -20,9 +20,10 @@ from minik8s.installer import lock
 from tests.conftest import REPOSITORY
 from tests.installer import renew
 
-#: Records its call. It waits while the file ``hold`` exists.
+#: Records its call. It waits while the file ``hold`` exists, and can fetch a Python if ``python`` exists.
 UV = """#!/bin/sh
 [ "$1" != --version ] || { echo uv 0.99.0; exit; }
+[ "$1" != python ] || { [ -e "$CALLS/python" ] && { [ "$2" = install ] || echo "$CALLS/python"; }; exit; }
 names=
 while read -r pin || [ -n "$pin" ]; do names="$names ${pin%%==*}"; done
 echo "$*$names index=${UV_INDEX_URL-}" >> "$CALLS/uv"

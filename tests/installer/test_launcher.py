@@ -11,11 +11,16 @@ from pathlib import Path
 import pytest
 
 from tests import waiting
+from tests.conftest import REPOSITORY
 from tests.installer.conftest import UV, Clone
 
-#: It runs the code of `-I -c` as if it were 3.16.
-NEW_PYTHON = f"""#!/bin/sh
-exec {sys.executable} -I -c "import sys; sys.version_info = (3, 16, 1); $3"
+#: It runs the code of `-c` as if it had another minor version.
+OTHER_PYTHON = """#!/bin/sh
+[ "$1" != --version ] || {{ echo Python 3.{minor}.1; exit; }}
+while [ "$1" != -c ]; do shift; done
+code=$2 && shift 2
+exec {python} -I -c "import sys; sys.version_info = (3, {minor}, 1); sys.executable = '$0'
+$code" "$@"
 """
 #: It has a prefix and configure flags. Asked to install, it prints its own path.
 BUILT_PYTHON = """#!/bin/sh
@@ -148,13 +153,12 @@ def test_a_cluster_does_without_the_descriptions(clone, index):
 @pytest.mark.parametrize(
     ("system", "python", "advice"),
     [
-        ("Linux", "#!/bin/sh\nexit 1\n", "and found none; install one (Debian: apt install python3;"),
+        ("Linux", "#!/bin/sh\nexit 1\n", "and found none; install one (Ubuntu 26.04: apt install python3;"),
         ("Linux", OLD_PYTHON.format("3.10"), "and found 3.10; install one"),
-        ("Linux", NEW_PYTHON, "3.15 with glibc 2.39 or newer, and found 3.16; install one"),
         ("MINGW64_NT-10.0", OLD_PYTHON.format("3.10"), "use WSL 2"),
         ("MSYS_NT-10.0", OLD_PYTHON.format("3.10"), "use WSL 2"),
     ],
-    ids=["none", "too old", "too new", "Git Bash", "MSYS"],
+    ids=["none", "too old", "Git Bash", "MSYS"],
 )
 def test_an_unsuitable_system_is_refused_with_what_to_install(clone, system, python, advice):
     clone.tool("uname", f"#!/bin/sh\necho {system}\n")
@@ -175,6 +179,38 @@ def test_an_optimized_python_is_preferred_wherever_it_is_on_the_path(clone, pref
     assert clone.run("status", code=7)[1] == f"{clone.root}/{chosen}/python3\n"
 
 
+@pytest.mark.parametrize("minor", [11, 13, 16])
+def test_another_python_gets_uv_which_fetches_ours(clone, minor):
+    clone.tool("python3", OTHER_PYTHON.format(python=sys.executable, minor=minor))
+    (clone.root / "python").symlink_to(sys._base_executable)
+    stdout, stderr = clone.run("status")
+    assert stdout == f"ran status in {clone.path}/.venv\n"
+    assert stderr.startswith(f"mk8s: there is no Python 3.14; fetching it into {clone.path}/.venv")
+    assert clone.run("status")[1] == ""
+
+
+def test_an_older_pythons_environment_stays_until_ours_is_there_and_keeps_its_packages(clone):
+    old = OTHER_PYTHON.format(python=sys.executable, minor=11)
+    (clone.path / ".venv/bin").mkdir(parents=True)
+    (packages := clone.path / ".venv/lib/python3.11/site-packages").mkdir(parents=True)
+    for name in ("python3", "../my clone/.venv/bin/python"):
+        clone.tool(name, old)
+    stderr = clone.run("status", code=1)[1]
+    assert "needs Python 3.14, or 3.15 with glibc 2.39 or newer, and found 3.11; install one" in stderr
+    assert (clone.path / ".venv/bin/python").read_text() == old
+    (clone.bin / "python3.14").symlink_to(sys._base_executable)
+    assert clone.run("status")[0] == f"ran status in {clone.path}/.venv\n"
+    assert python_prints(clone, "import sys; print(sys.version)") == sys.version
+    assert packages.is_dir()
+
+
+def test_the_launcher_and_the_images_take_the_projects_python():
+    version = (REPOSITORY / ".python-version").read_text().strip()
+    assert f"--no-bin {version} " in (REPOSITORY / "mk8s").read_text()
+    for name in ("Dockerfile", "docker-compose.yml", ".devcontainer/Dockerfile", "deploy/fetch-wheels.sh"):
+        assert f"python:{version}-slim" in (REPOSITORY / name).read_text()
+
+
 def test_python_3_15_is_the_last_resort_and_needs_a_recent_glibc(clone):
     def install_3_15(glibc):
         imitation = f"import platform; platform.libc_ver = lambda: ('glibc', '{glibc}'); sys.version_info = (3, 15, 1)"
@@ -183,7 +219,7 @@ def test_python_3_15_is_the_last_resort_and_needs_a_recent_glibc(clone):
     install_3_15("2.36")
     assert "and found 3.15; install one" in clone.run("status", code=1)[1]
     install_3_15("2.41")
-    assert clone.run("status", code=7)[1] == f"{clone.bin}/python3\n"
+    assert clone.run("status", code=7)[1].endswith(f"\n{clone.bin}/python3\n")
     (clone.root / "later").mkdir()
     clone.environment["PATH"] += f":{clone.root}/later"
     clone.tool("../later/python3", BUILT_PYTHON.format(sys.executable, "/opt", ""))
@@ -193,7 +229,7 @@ def test_python_3_15_is_the_last_resort_and_needs_a_recent_glibc(clone):
 def test_on_macos_a_newer_python_is_found_beyond_the_path(clone):
     clone.tool("uname", "#!/bin/sh\necho Darwin\n")
     (clone.root / "home/.local/bin").mkdir(parents=True)
-    (clone.bin / "python3").rename(clone.root / "home/.local/bin/python3.12")
+    (clone.bin / "python3").rename(clone.root / "home/.local/bin/python3.14")
     clone.tool("python3", OLD_PYTHON.format("3.9"))
     assert clone.run("status")[0] == f"ran status in {clone.path}/.venv\n"
 

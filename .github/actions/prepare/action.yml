@@ -1,19 +1,15 @@
 name: prepare
 description: Prepares GitHub's runner for .ci/run and .ci/repeat.
-inputs:
-  python:
-    description: The version of Python.
-    required: true
 runs:
   using: composite
   steps:
     - uses: actions/setup-python@v7
       with:
-        python-version: ${{ inputs.python }}
+        python-version-file: .python-version
     - uses: actions/cache@v4
       with:
         path: ~/.cache/uv
-        key: uv-${{ inputs.python }}-${{ hashFiles('dependencies.lock') }}
+        key: uv-${{ hashFiles('.python-version', 'dependencies.lock') }}
     - shell: bash
       run: |
         # Rootless clusters need user namespaces, which Ubuntu restricts.
