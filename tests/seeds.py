@@ -28,6 +28,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     # Hypothesis blames the strategy when any thread of the worker uses `random` during a draw.
     config.addinivalue_line("filterwarnings", "ignore:Do not use the `random` module inside strategies")
+    # It looks for the owner of its own generator with gc.get_referrers, which does not see frozen objects.
+    config.addinivalue_line("filterwarnings", "ignore:It looks like `register_random` was passed an object")
     if config.getoption("--explore") and config.option.hypothesis_seed is None:
         # Workers inherit the variable, so that all use one seed.
         config.option.hypothesis_seed = os.environ.get("FUZZ_SEED") or str(int.from_bytes(os.urandom(4)))

@@ -65,10 +65,11 @@ class Verifier:
         for key in self._keys:
             if key.key_type != key_type or header.get("kid", "") not in ("", key.key_id):
                 continue
+            if header.get("alg") not in self._algorithms:
+                raise jwt.InvalidAlgorithmError("The specified alg value is not allowed")
             try:
-                return jwt.decode(
-                    token, key.key, self._algorithms, _CHECKS, audience=audiences, leeway=_CLOCK_SKEW_SECONDS
-                )
+                bound = jwt.Key.load(key.key, header["alg"])
+                return jwt.decode(token, bound, options=_CHECKS, audience=audiences, leeway=_CLOCK_SKEW_SECONDS)
             except jwt.InvalidSignatureError, jwt.InvalidKeyError:
                 continue
         return None

@@ -28,13 +28,13 @@ class Key:
     private: Any
 
     def sign(self, claims: dict[str, Any]) -> str:
-        return jwt.encode(claims, self.private, algorithm=self.algorithm, headers={"kid": self.id})
+        return jwt.encode(claims, jwt.Key.load(self.private, self.algorithm), headers={"kid": self.id})
 
     def claims(self, token: str) -> dict[str, Any] | None:
         """Return a token's claims if this key signed it, else None."""
         try:
             claims: dict[str, Any] = jwt.decode(
-                token, self.public, algorithms=[self.algorithm], options=_SIGNATURE_ONLY
+                token, jwt.Key.load(self.public, self.algorithm), options=_SIGNATURE_ONLY
             )
         except jwt.InvalidTokenError:
             return None

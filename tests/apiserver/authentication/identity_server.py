@@ -39,7 +39,7 @@ class IdentityServer:
     def token(self, key: Any = None, **claims: Any) -> str:
         """Return an ID token for the audience ``minik8s``, valid for an hour; ``claims`` override the defaults."""
         standard = {"iss": self.url, "aud": "minik8s", "exp": int(time.time()) + 3600, "sub": "jane"}
-        return jwt.encode(standard | claims, key or self.key, "ES256", headers={"kid": "one"})
+        return jwt.encode(standard | claims, jwt.Key.load(key or self.key, "ES256"), headers={"kid": "one"})
 
     def get(self, path: str) -> Object:
         public = jwt.algorithms.ECAlgorithm.to_jwk(self.key.public_key(), as_dict=True)

@@ -55,7 +55,7 @@ async def test_tokens_can_be_verified_with_oidc_discovery_and_the_published_keys
     assert keys.headers["cache-control"] == "public, max-age=3600"
     key = jwt.PyJWKSet.from_dict(keys.json())[jwt.get_unverified_header(token)["kid"]]
     assert key.algorithm_name in told["id_token_signing_alg_values_supported"]
-    claims = jwt.decode(token, key.key, [key.algorithm_name], audience="vault", issuer=told["issuer"])
+    claims = jwt.decode(token, key, [key.algorithm_name], audience="vault", issuer=told["issuer"])
     assert claims["sub"].endswith(":robot")
     assert "d" not in keys.json()["keys"][0], "the private half stays here"
 

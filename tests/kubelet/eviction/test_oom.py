@@ -86,7 +86,7 @@ async def test_pages_that_a_cgroup_would_count_once_or_reclaim_kill_nothing(node
         "forks": f"{HOLD}\nif not all(os.fork() for _ in range(3)): sys.stdin.read(); os._exit(0)",
         "shared": "m = mmap.mmap(-1, 96 << 20)\nfor _ in range(96): m.write(b'x' * (1 << 20))",
         "freed": "m = mmap.mmap(-1, 96 << 20, mmap.MAP_PRIVATE)\nfor _ in range(96): m.write(b'x' * (1 << 20))\n"
-        "m.madvise(mmap.MADV_FREE)",
+        "m.madvise(8)",  # MADV_FREE, which conda's Python does not name
         "hungry": f"{HOLD}; more = data.upper()",
     }
     await node.start()

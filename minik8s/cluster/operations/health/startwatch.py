@@ -38,8 +38,8 @@ async def race(*work: Coroutine[Any, Any, None]) -> None:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         next(task for task in tasks if task in done).result()
     finally:
-        for task in tasks:
-            task.cancel()
+        while running := [task for task in tasks if task.cancel()]:  # a library may swallow a cancellation
+            await asyncio.wait(running, timeout=INTERVAL)
         await asyncio.gather(*tasks, return_exceptions=True)
 
 

@@ -41,7 +41,12 @@ def token(identities: IdentityServer, issuer: str, **changes) -> str:
     if claims.pop("signer", ""):
         key = ec.generate_private_key(ec.SECP256R1())
     key_id = claims.pop("kid", "one" if algorithm == "ES256" else "rsa")
-    return jwt.PyJWS().encode(json.dumps(claims).encode(), key, algorithm, {"kid": key_id} if key_id else None)
+    return jwt.PyJWS().encode(
+        json.dumps(claims).encode(),
+        key and jwt.Key.load(key, algorithm),
+        algorithm,
+        {"kid": key_id} if key_id else None,
+    )
 
 
 async def review(client, bearer: str) -> str:
