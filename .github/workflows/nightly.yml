@@ -34,6 +34,10 @@ jobs:
       - uses: actions/checkout@v7
         with: {fetch-depth: 0, persist-credentials: false}  # the journey starts from the previous release
       - uses: ./.github/actions/prepare
+      - if: startsWith(matrix.step, 'guest')
+        uses: mamba-org/setup-micromamba@v2
+      - if: startsWith(matrix.step, 'guest')
+        run: sudo install "$MAMBA_EXE" /usr/local/bin
       - run: sudo .ci/repeat ${{ matrix.step }} --record-times=build/results/times.jsonl --junitxml=build/results/junit.xml
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 SUITE = "trixie"
+_PYTHON = "/usr/local/python"
 MIRROR = os.environ.get("MIRROR", "http://deb.debian.org/debian")
 CACHE = Path(os.environ.get("MK8S_GUEST_CACHE", "/var/cache/mk8s/guest"))
 
@@ -58,7 +59,7 @@ def run_in(root: Path, script: str, *, upper: Path | None = None) -> str:
     """Run a shell script in the root. With ``upper``, changes go to that directory and the root stays as it is."""
     environment = {name: value for name, value in os.environ.items() if name.lower() in _INHERITED}
     environment |= {
-        "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
+        "PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
         "HOME": "/root",
         "LC_ALL": "C.UTF-8",
         "DEBIAN_FRONTEND": "noninteractive",
@@ -96,15 +97,18 @@ def install(*packages: str) -> str:
     return f"apt-get install -y -qq --no-install-recommends {' '.join(packages)}"
 
 
-def install_python() -> str:
-    """Return the commands that make ``python3`` 3.14. A user's ``./mk8s`` would download it, but a guest cannot."""
-    return f"""
-    echo 'deb {MIRROR} forky main' >/etc/apt/sources.list.d/forky.list
-    printf 'Package: *\\nPin: release n=forky\\nPin-Priority: 1\\n' >/etc/apt/preferences.d/forky
-    apt-get update -qq
-    {install("--target-release=forky", "python3.14-venv")}
-    ln -s /usr/bin/python3.14 /usr/local/bin/python3
-    """
+def add_python(root: Path, architecture: str, command: str) -> None:
+    """Install conda-forge's Python as ``/usr/local/bin/COMMAND``. Debian's is too old, and a guest can download none."""
+    prefix = root / _PYTHON.lstrip("/")
+    platform = {"amd64": "linux-64", "arm64": "linux-aarch64"}[architecture]
+    call(
+        *("micromamba", "create", "--yes", "--quiet", "--always-copy", "--override-channels", "--channel=conda-forge"),
+        *(f"--platform={platform}", f"--prefix={prefix}", f"--relocate-prefix={_PYTHON}", "python=3.14"),
+    )
+    (prefix / "ssl/cert.pem").unlink()
+    (prefix / "ssl/cert.pem").symlink_to("/etc/ssl/certs/ca-certificates.crt")
+    (root / "usr/local/bin").mkdir(exist_ok=True)
+    (root / "usr/local/bin" / command).symlink_to(f"{_PYTHON}/bin/python3")
 
 
 def cached(name: str, recipe: str, build: Callable[[Path], None]) -> Path:

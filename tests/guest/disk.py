@@ -16,7 +16,7 @@ PYTEST = "/opt/pytest"
 
 _PACKAGES = (
     "systemd", "systemd-sysv", "systemd-resolved", "udev", "dbus", "dbus-user-session", "libpam-systemd", "polkitd", "kmod",
-    "zstd", "initramfs-tools", "ca-certificates", "openssh-server", "sudo", "procps", "curl", "iptables",
+    "zstd", "initramfs-tools", "ca-certificates", "openssh-server", "sudo", "procps", "curl", "python3-venv", "iptables",
     "nftables", "conntrack", "iproute2", "uidmap", "dnsmasq-base", "docker.io", "docker-cli", "containerd",
 )  # fmt: skip
 _INSTALL = """
@@ -52,13 +52,14 @@ fi
 
 
 def system_root(architecture: Architecture) -> Path:
-    script = _INSTALL.format(install=chroot.install(*_PACKAGES, *architecture.packages) + chroot.install_python())
+    script = _INSTALL.format(install=chroot.install(*_PACKAGES, *architecture.packages))
 
     def build(root: Path) -> None:
         chroot.call("cp", "-a", "-T", chroot.minimal_root(architecture.name), root)
         chroot.run_in(root, script)
+        chroot.add_python(root, architecture.name, "python3.14")
 
-    return chroot.cached(f"system-{architecture.name}", script, build)
+    return chroot.cached(f"system-{architecture.name}", f"{script} python3.14", build)
 
 
 def prepare(architecture: Architecture, public_key: Path) -> Path:

@@ -103,8 +103,7 @@ PYTHON = Image(
     chroot.install(
         *("iproute2", "iptables", "conntrack", "mount", "ca-certificates", "curl", "nano"),
         *("redis-server", "mariadb-server-core", "mariadb-client-core"),
-    )
-    + chroot.install_python(),
+    ),
     {"Cmd": ["python3"]},
 )
 IMAGES = (NGINX, REDIS, POSTGRES, PYTHON)
@@ -126,6 +125,8 @@ def _build_all(wanted: list[Image], architecture: str, hub: Path) -> None:
         for image in wanted:
             packages = scratch / image.name.partition(":")[0]
             chroot.run_in(root, f"apt-get update -qq\n{image.script}", upper=packages)
+            if image is PYTHON:
+                chroot.add_python(packages, architecture, "python3")
             # Build steps that change nothing all yield the same layer, and official images repeat it.
             layers = [debian, empty, _layer(hub, packages), empty]
             config = {"Env": image.environment or [_PATH], **image.config}

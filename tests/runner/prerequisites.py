@@ -68,6 +68,7 @@ GUEST = {
     "debootstrap": "debootstrap debian-archive-keyring",
     "fdtput": "device-tree-compiler",
     "git": "git",
+    "micromamba": "",  # for the guests' Python
     "mke2fs": SUITE["mke2fs"],
     "qemu-aarch64-static": "qemu-user-static",
     "qemu-system-aarch64": "qemu-system-arm",
