@@ -14,5 +14,5 @@ node. Pause processes and monitors outlive the kubelet; a new kubelet finds them
 monitors' sockets.
 
 Read :mod:`.runtime`, then ``cri/shim`` (the code of the spawner, pause and monitor processes), :mod:`.records`,
-:mod:`.cgroups`, :mod:`.imagestore`, :mod:`.purge`.
+:mod:`.cgroups`, :mod:`.limitview`, :mod:`.imagestore`, :mod:`.purge`.
 """

@@ -18,7 +18,7 @@ from typing import Any
 
 from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi
-from minik8s.kubelet.cri.native import devices, plain, spec, usage
+from minik8s.kubelet.cri.native import devices, limitview, plain, spec, usage
 from minik8s.kubelet.cri.native.images import NativeImages, only_host_image
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.node import NodeState
@@ -152,6 +152,7 @@ class Containers:
             directory=str(self._node.records.container_directory(record.id)),
             cgroups=cgroups,
             cgroup_view=self._node.cgroups.view() if cgroups else [],
+            limit_view=self._limit_view(record, sandbox, image),
             devices_limited=devices_limited,
             pod_files=self._sandboxes.pod_files(sandbox),
             hide=self._node.hide,
@@ -172,6 +173,17 @@ class Containers:
             elif record.started_at:  # its program was found but refused, which counts as a crash, as under runc
                 return
             raise RuntimeServiceError(f"failed to start container: {error}")
+
+    def _limit_view(self, record: ContainerRecord, sandbox: Sandbox, image: ImageFiles) -> limitview.LimitView:
+        """Return what shows its memory limit to a container that has a mount namespace, but no cgroup."""
+        limit = record.config.resources.memory_limit_in_bytes
+        if not limit or self._node.cgroups.available or sandbox.mode == "plain":
+            return limitview.LimitView()
+        volumes = [*image.volumes, *(mount.container_path for mount in record.config.mounts)]
+        try:
+            return limitview.create(self._node.records.container_directory(record.id), limit, volumes)
+        except OSError as error:
+            raise RuntimeServiceError(f"failed to start container: {error}") from error
 
     async def _landlock_rules(self, record: ContainerRecord) -> list[tuple[str, int]]:
         node = self._node
@@ -359,12 +371,14 @@ class Containers:
 
     def update(self, container_id: str, resources: criapi.LinuxResources) -> None:
         record = self.get(container_id)
-        if self._node.cgroups.available and record.state is ContainerState.RUNNING:
-            path = f"{self._sandboxes.get(record.sandbox_id).cgroup}/{record.id}"
-            try:
+        try:
+            if self._node.cgroups.available and record.state is ContainerState.RUNNING:
+                path = f"{self._sandboxes.get(record.sandbox_id).cgroup}/{record.id}"
                 self._node.cgroups.update(path, resources, is_container=True)
-            except OSError as error:
-                raise RuntimeServiceError(f"update {record.id[:12]}: {error.strerror}") from error
+            if resources.memory_limit_in_bytes:
+                limitview.update(self._node.records.container_directory(record.id), resources.memory_limit_in_bytes)
+        except OSError as error:
+            raise RuntimeServiceError(f"update {record.id[:12]}: {error.strerror}") from error
         resized = resources.cpu_shares not in (0, record.config.resources.cpu_shares)
         record.config.resources = record.config.resources.updated(resources)
         if self._node.cgroups.available and resized:

@@ -11,6 +11,7 @@ from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri import keyrings
 from minik8s.kubelet.cri.native import plain
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
+from minik8s.kubelet.cri.native.limitview import LimitView
 from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
 from minik8s.kubelet.cri.native.seccomp import ProfileError, compile_profile
 from minik8s.kubelet.cri.native.seccompdefault import default_profile
@@ -253,6 +254,7 @@ def container_spec(
     directory: str,
     cgroups: list[str],
     cgroup_view: list[CgroupMount],
+    limit_view: LimitView,
     devices_limited: bool,
     pod_files: dict[str, str],
     hide: list[str],
@@ -290,7 +292,8 @@ def container_spec(
         "new_pid": sandbox.mode != "plain" and pod.pid is NamespaceMode.CONTAINER and not target,
         "shm": "ipc" in joined,
         "cgroups": cgroups,
-        "cgroup_view": cgroup_view if cgroups else [],
+        "cgroup_view": cgroup_view if cgroups else list(limit_view.hierarchies),
+        "node_cgroups": sandbox.mode == "user" or bool(limit_view.covers),
         "layers": image.layers,
         "lower": list(image.lower),
         "programs": list(image.programs),
@@ -299,7 +302,7 @@ def container_spec(
         "folder": folder,
         "landlock": landlock,
         "confine_signals": bool(landlock) and pod.pid is NamespaceMode.CONTAINER and not config.target and has_scopes(),
-        "mounts": mounts,
+        "mounts": [*mounts, *limit_view.covers],
         "devices": devices,
         "anonymous": anonymous,
         "recursive_readonly": [m.container_path for m in config.mounts if m.recursive_read_only],

@@ -91,7 +91,7 @@ def container(spec: ContainerSpec, sync: _socket.socket, stdio: tuple[int, int, 
             if spec["users"]:
                 users.become_root()
             flags = syscalls.CLONE_NEWNS | (syscalls.CLONE_NEWPID if spec["new_pid"] else 0)
-            if spec["cgroups"]:
+            if spec["cgroup_view"]:
                 syscalls.unshare(syscalls.CLONE_NEWCGROUP)
         if syscalls.clone_sibling(flags):  # like fork, it returns 0 in the second process
             posix._exit(0)
@@ -132,7 +132,7 @@ def process(spec: ContainerSpec, target: int, sync: _socket.socket, stdio: tuple
             if spec["users"]:
                 _chown_stdio(spec["users"], spec["users"])
             _join_namespaces(
-                target, [*kinds, "net", "ipc", "uts", "pid", *(["cgroup"] if spec["cgroups"] else []), "mnt"]
+                target, [*kinds, "net", "ipc", "uts", "pid", *(["cgroup"] if spec["cgroup_view"] else []), "mnt"]
             )
             if spec["users"]:
                 users.become_root()

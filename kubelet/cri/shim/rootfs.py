@@ -311,13 +311,14 @@ def _mount_sys(root: str, spec: ContainerSpec) -> None:
         if views:  # the kernel refuses to mount cgroup2 directly on top of cgroup2
             mount("tmpfs", inside(root, _CGROUPS), "tmpfs", MS_RDONLY, "size=4k")
     else:
-        if spec["mode"] == "user" and not views:
+        if spec["node_cgroups"] and not views:
             _bind_readonly(_CGROUPS, inside(root, _CGROUPS))
     if not views:
         return
     mount_point = inside(root, _CGROUPS)
     if views[0]["type"] == "cgroup2":
-        mount("cgroup", mount_point, "cgroup2", flags)
+        # Without a cgroup of its own, the container sees the kubelet's, which even a privileged one must not change.
+        mount("cgroup", mount_point, "cgroup2", flags if spec["cgroups"] else flags | MS_RDONLY)
         return
     mount("tmpfs", mount_point, "tmpfs", flags & ~MS_RDONLY, "mode=755,size=64k")
     for view in views:

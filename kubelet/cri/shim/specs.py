@@ -58,7 +58,8 @@ class ContainerSpec(OverlaySpec):
     new_pid: bool  # whether to create a PID namespace
     shm: bool  # whether the pod has its own /dev/shm
     cgroups: list[str]  # the directories to join
-    cgroup_view: list[CgroupMount]
+    cgroup_view: list[CgroupMount]  # the hierarchies to mount, in a cgroup namespace of its own
+    node_cgroups: bool  # whether it sees the node's hierarchies if there are none of those
 
     # Files
     programs: list[str]  # the host's directories, such as /usr, that are mounted as part of the image

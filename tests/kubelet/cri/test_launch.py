@@ -18,7 +18,8 @@ def test_an_exec_becomes_root_of_the_pods_user_namespace_after_joining_it(monkey
         monkeypatch.setattr(launch, name, getattr(steps, name))
     monkeypatch.setattr(launch, "_new_keyring", Mock(side_effect=OSError("the remaining steps would exec")))
     monkeypatch.setattr(launch, "_fail", Mock(side_effect=SystemExit))
-    spec = {"mode": "root", "cgroups": [], "oom_score_adj": 0, "join": ["user"] if first_id else [], "users": first_id}
+    spec = {"mode": "root", "cgroups": [], "cgroup_view": [], "oom_score_adj": 0}
+    spec |= {"join": ["user"] if first_id else [], "users": first_id}
     with pytest.raises(SystemExit):
         launch.process(spec, 1234, Mock(), (0, 1, 2))
     assert [name for name, _, _ in steps.mock_calls][-1] == last_step
