@@ -352,7 +352,7 @@ class Kubelet:
         if containerized.is_enabled():
             loops.append(shutdown_server.stop_pods_on_sigterm())
         if oom.is_needed(self.node_state.features):
-            killer = oom.OomKiller(self.runtime, self.cache, self.layout, self.workers.pods, self.events.event)
+            killer = oom.OomKiller(self.runtime, self.cache, self.layout, self.workers.pods)
             loops.append(killer.run())
         if self.cpus is not None:
             loops.append(self.cpus.run())

@@ -1,7 +1,8 @@
 """Kills a container that exceeds its memory limit, on a node where no cgroup does that.
 
 Only anonymous memory counts: a cgroup would reclaim the file cache, and may have charged shared memory to another.
-Usage is sampled, so a short peak goes unnoticed. A JVM without a heap size does not count (:mod:`.jvm`).
+Usage is sampled, so a short peak goes unnoticed.
+The native runtime lets programs read the limit (:mod:`kubelet.cri.native.limitview`).
 """
 
 import asyncio
@@ -18,8 +19,6 @@ from minik8s.kubelet import migrations
 from minik8s.kubelet.container import labels, resources
 from minik8s.kubelet.cri.native import usage
 from minik8s.kubelet.criapi import ContainerStatus, ProcessLookup, RuntimeFeatures, RuntimeService
-from minik8s.kubelet.events import RecordEvent
-from minik8s.kubelet.eviction import jvm
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pleg import endings
 from minik8s.kubelet.pleg.cache import PLEG
@@ -58,21 +57,12 @@ class _Budget(NamedTuple):
 class OomKiller:
     """Enforces the memory limits of ``pods()``, whose statuses have the resources that their containers have now."""
 
-    def __init__(
-        self,
-        runtime: RuntimeService,
-        cache: PLEG,
-        layout: Layout,
-        pods: Callable[[], list[v1.Pod]],
-        record_event: RecordEvent,
-    ) -> None:
+    def __init__(self, runtime: RuntimeService, cache: PLEG, layout: Layout, pods: Callable[[], list[v1.Pod]]) -> None:
         self._runtime = runtime
         self._cache = cache
         self._layout = layout
         self._pods = pods
-        self._record_event = record_event
         self._pids: dict[str, int] = {}  # by container id
-        self._exempt: dict[str, set[int]] = {}  # the processes that do not count, by container id
 
     async def run(self) -> None:
         """Check the limits periodically, until cancelled."""
@@ -90,12 +80,9 @@ class OomKiller:
         budgets = self._budgets()
         ids = {container.id for budget in budgets for container in budget.containers}
         self._pids = {id: self._pids.get(id) or await self._pid(id) for id in ids}
-        self._exempt = {id: pids for id, pids in self._exempt.items() if id in ids}
         for budget in budgets:
-            if self._may_exceed(budget):
-                await self._exempt_jvms(budget)
-                if victim := await self._victim(budget):
-                    await self._kill(victim)
+            if self._may_exceed(budget) and (victim := await self._victim(budget)):
+                await self._kill(victim)
 
     async def _pid(self, container_id: str) -> int:
         assert isinstance(self._runtime, ProcessLookup)
@@ -116,22 +103,7 @@ class OomKiller:
 
     def _processes(self, container: ContainerStatus) -> list[int]:
         pid = self._pids[container.id]
-        exempt = self._exempt.get(container.id, ())
-        return [each for each in usage.processes(pid) if each not in exempt] if pid else []
-
-    async def _exempt_jvms(self, budget: _Budget) -> None:
-        """Stop counting the JVMs that cannot know their limit, and tell the pod."""
-        for container in budget.containers:
-            if pids := await asyncio.to_thread(self._jvms_without_heap_size, container):
-                self._exempt.setdefault(container.id, set()).update(pids)
-                message = (
-                    f"the memory limit is not enforced for the JVM in container {container.metadata.name}, which "
-                    "cannot read it without a cgroup: give it a heap size with -Xmx, or see: mk8s doctor"
-                )
-                self._record_event(budget.pod, "Warning", "LimitsNotEnforced", message)
-
-    def _jvms_without_heap_size(self, container: ContainerStatus) -> list[int]:
-        return list(filter(jvm.lacks_heap_size, self._processes(container)))
+        return usage.processes(pid) if pid else []
 
     def _may_exceed(self, budget: _Budget) -> bool:
         """Compare the limit with a sum that is cheap, but counts a page for each of the forks that share it."""

@@ -1,7 +1,6 @@
 """Memory limits on a node without cgroups. The runtime is the fake one, and each container a real process."""
 
 import asyncio
-import os
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -34,20 +33,16 @@ class Processes:
     async def pid(self, container_id: str) -> int:
         return self._pids.get(container_id, 0)
 
-    async def run(self, name: str, code: str, *arguments: str, **environment: str) -> None:
+    async def run(self, name: str, code: str) -> None:
         program = f"import mmap, os, sys\n{code}\nprint(os.getpid(), flush=True)\nsys.stdin.read()"
-        monitor = ["sh", "-c", '"$@"; true', "sh", sys.executable, "-S", "-c", program, *arguments]
-        process = await asyncio.to_thread(
-            subprocess.Popen, monitor, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=os.environ | environment
-        )
+        monitor = ["sh", "-c", '"$@"; true', "sh", sys.executable, "-S", "-c", program]
+        process = await asyncio.to_thread(subprocess.Popen, monitor, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self._stack.enter_context(process)
         self._pids[self._node.runtime.find(name).id] = int(await asyncio.to_thread(process.stdout.readline))
 
     async def killed(self) -> list[str]:
         kubelet = self._node.kubelet
-        await oom.OomKiller(
-            kubelet.runtime, kubelet.cache, kubelet.layout, kubelet.workers.pods, kubelet.events.event
-        ).check()
+        await oom.OomKiller(kubelet.runtime, kubelet.cache, kubelet.layout, kubelet.workers.pods).check()
         ended = (each for each in kubelet.runtime.containers.values() if each.state is ContainerState.EXITED)
         return [each.metadata.name for each in ended]
 
@@ -95,27 +90,6 @@ async def test_pages_that_a_cgroup_would_count_once_or_reclaim_kill_nothing(node
     for name, code in programs.items():
         await processes.run(name, code)
     assert await processes.killed() == ["hungry"]
-
-
-async def test_a_jvm_that_sizes_its_heap_by_the_machine_is_not_killed_and_its_pod_is_told(node, processes, tmp_path):
-    library = tmp_path / "libjvm.so"
-    library.write_bytes(b"x")
-    load = f"file = open({str(library)!r}); library = mmap.mmap(file.fileno(), 1, prot=mmap.PROT_READ)"
-    java = f"{load}\n{HOLD}"
-    await node.start()
-    names = ("share", "argument", "variable", "parent")
-    await node.create("pod", *(limited(name, "32Mi") for name in names), restartPolicy="Never")
-    await node.running("pod")
-    await processes.run("share", java, "-XX:MaxRAMPercentage=75", UNUSED_OPTS="-Xmx1g")
-    await processes.run("argument", java, "-Xmx1g")
-    await processes.run("variable", java, JAVA_TOOL_OPTIONS="-Xms1g -Xmx1g")
-    await processes.run("parent", f"if not os.fork(): {load}; sys.stdin.read(); os._exit(0)\n{HOLD}")
-    assert await processes.killed() == ["argument", "variable", "parent"]
-
-    async def is_told():
-        return any("JVM in container share" in event["message"] for event in await node.events("LimitsNotEnforced"))
-
-    await node.until("the event", is_told)
 
 
 async def test_a_pod_above_its_own_limit_loses_its_largest_container(node, processes):
