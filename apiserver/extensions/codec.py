@@ -41,20 +41,12 @@ class CustomCodec(Codec):
     the fields that the storage version lacks, so every endpoint needs a ``ServedCodec`` that prunes.
 
     A value in any other version is read like one in the storage version, so that its CRD can still be deleted.
-    From the revision ``strict_since`` on, ``in_removed_versions`` notes that version by the object's cache key and
-    revision, for ``conversion.removed``. ``unlisted_versions`` are all versions that were read although ``listed``,
-    the API versions of the CRD's ``status.storedVersions``, lacks them.
+    If that version is among ``removed``, ``in_removed_versions`` notes it by the object's cache key and revision, for
+    ``conversion.removed``. ``unlisted_versions`` are all versions that were read although ``listed``, the API versions
+    of the CRD's ``status.storedVersions``, lacks them.
     """
 
-    __slots__ = (
-        "_headers",
-        "_mixed",
-        "_storage",
-        "_strict_since",
-        "_versions",
-        "in_removed_versions",
-        "unlisted_versions",
-    )
+    __slots__ = ("_headers", "_mixed", "_removed", "_storage", "_versions", "in_removed_versions", "unlisted_versions")
 
     def __init__(
         self,
@@ -64,30 +56,30 @@ class CustomCodec(Codec):
         *,
         mixed: bool = False,
         listed: Collection[str] = (),
-        strict_since: int = 0,
+        removed: Collection[str] = (),
     ) -> None:
         super().__init__(resource)
         self._mixed = mixed
         self._storage = storage
         self._versions = versions
-        self._strict_since = strict_since
+        self._removed = removed
         self._headers = tuple(
             _header(self.kind, api_version) for api_version in {storage.api_version, *listed} & set(versions)
         )
         self.unlisted_versions: set[str] = set()
         self.in_removed_versions: dict[tuple[str, int], str] = {}
 
-    def removed_version(self, value: bytes, revision: int) -> str | None:
-        """Return the API version of a stored value if the CRD no longer has it."""
+    def removed_version(self, value: bytes) -> str | None:
+        """Return the API version of a stored value if it is among the removed ones."""
         if value.startswith(self._headers):
             return None
         api_version: str = orjson.loads(value).get("apiVersion", self.api_version)
         if not _header(self.kind, api_version).startswith(self._headers):  # another server orders fields otherwise
             self.unlisted_versions.add(api_version)
-        return None if api_version in self._versions or revision < self._strict_since else api_version
+        return api_version if api_version in self._removed else None
 
     def body(self, value: bytes, revision: int) -> bytes:
-        if (api_version := self.removed_version(value, revision)) is not None:
+        if (api_version := self.removed_version(value)) is not None:
             metadata = orjson.loads(value)["metadata"]
             key = "/".join(filter(None, (metadata.get("namespace"), metadata["name"])))
             self.in_removed_versions[key, revision] = api_version

@@ -23,17 +23,13 @@ from minik8s.apiserver.extensions.codec import CustomCodec, ServedCodec
 from minik8s.apiserver.extensions.controller import CRDController
 from minik8s.apiserver.extensions.conversion.converted import Convert, ConvertedCacher, ConvertingStore, RawCodec
 from minik8s.apiserver.extensions.conversion.owners import OwnerConverter
-from minik8s.apiserver.extensions.conversion.removed import (
-    CheckedCacher,
-    CheckedStore,
-    read_strict_since,
-    removed_version_error,
-)
+from minik8s.apiserver.extensions.conversion.removed import CheckedCacher, CheckedStore, removed_version_error
 from minik8s.apiserver.extensions.conversion.webhook import WebhookConverter
 from minik8s.apiserver.extensions.create_gate import CreateGate
 from minik8s.apiserver.extensions.reread import forget_attributes, hold_reads, reread
 from minik8s.apiserver.extensions.strategy import CustomStrategy
 from minik8s.apiserver.extensions.version import Version, deprecation
+from minik8s.apiserver.registry.customresource import removed_versions
 from minik8s.apiserver.storage.codec import Codec
 from minik8s.apiserver.storage.store import Store
 from minik8s.apiserver.timeslice import sliced
@@ -83,7 +79,9 @@ class Kind:
         # Objects may still be stored in a version whose schema is not the storage version's.
         self._listed = [f"{group}/{name}" for name in (crd.get("status") or {}).get("storedVersions") or ()]
         self.has_mixed_versions = any(f"{group}/{name}" in (*self._listed, *unlisted) for name in self.differing)
-        self.content = (self.uid, self.generation, self.accepted, repr(accepted_names), self.has_mixed_versions)
+        self.removed = frozenset(f"{group}/{name}" for name in removed_versions(crd))
+        self.codec_state = (self.generation, self.has_mixed_versions, self.removed)
+        self.content = (self.uid, self.accepted, repr(accepted_names), *self.codec_state)
         self.state = (*self.content, self.terminating)
 
     def _row(self, spec: Object, version: Version) -> Resource:
@@ -108,7 +106,7 @@ class Kind:
             definition=version,
         )
 
-    def codec(self, strict_since: int) -> CustomCodec | RawCodec:
+    def codec(self) -> CustomCodec | RawCodec:
         if self.webhook is not None:
             return RawCodec(self.stored_row)
         versions = {version.api_version: version for version in self.versions}
@@ -118,12 +116,12 @@ class Kind:
             versions,
             mixed=self.has_mixed_versions,
             listed=self._listed,
-            strict_since=strict_since,
+            removed=self.removed,
         )
 
-    def owner_converter(self, strict_since: int) -> OwnerConverter:
+    def owner_converter(self) -> OwnerConverter:
         alike = [v.api_version for v in self.versions if self.webhook is None and v.name not in self.differing]
-        return OwnerConverter(self.versions, alike, strict_since)
+        return OwnerConverter(self.versions, alike, self.removed)
 
 
 class _ServingInfo:
@@ -165,9 +163,6 @@ class CustomKinds:
         self._loading: dict[str, asyncio.Task[None]] = {}
         self._rereading: set[asyncio.Task[None]] = set()
         self._client: Any = None
-        self._strict_since = 0
-        """The revision from which objects must be in a version of their CRD. It is read before the first kind loads."""
-        self._reading_strict_since = asyncio.Lock()
         self.controller = CRDController(context, self)
 
     def changed(self, change: Change | None) -> None:
@@ -250,17 +245,15 @@ class CustomKinds:
     async def _read(self, kind: Kind) -> ResourceCache | None:
         cacher = self._context.cacher
         try:
-            async with self._reading_strict_since:
-                self._strict_since = self._strict_since or await read_strict_since(cacher)
-            return await additions.add(cacher, kind.stored_row, _field_extractor([]), kind.codec(self._strict_since))
+            return await additions.add(cacher, kind.stored_row, _field_extractor([]), kind.codec())
         except StatusError as error:
             log.warning("cannot load the custom resources of %s yet: %s", kind.stored_row.group_resource, error.message)
             return None
 
     def _update(self, served: _ServingInfo, kind: Kind) -> None:
         """Serve a changed CRD, and apply a changed schema to the cached objects."""
-        if kind.generation != served.kind.generation or kind.has_mixed_versions != served.kind.has_mixed_versions:
-            codec = kind.codec(self._strict_since)
+        if kind.codec_state != served.kind.codec_state:
+            codec = kind.codec()
             if isinstance(codec, CustomCodec):
                 codec.unlisted_versions |= served.unlisted_versions
             served.cache.codec = codec
@@ -315,7 +308,7 @@ class CustomKinds:
         if isinstance(stored, RawCodec):
             return self._converting_endpoint(row, version, strategy, served, stored)
         assert isinstance(stored, CustomCodec), "the cache of a custom kind"
-        if strategy.is_redefined or stored.in_removed_versions:  # the latter: objects that outlived an earlier CRD
+        if served.kind.removed:
             cacher = cast(Cacher, CheckedCacher(cacher, served.cache, stored))
             store = cast(Store, CheckedStore(store, stored))
         differs = served.kind.has_mixed_versions or version.name in served.kind.differing
@@ -326,7 +319,7 @@ class CustomKinds:
             endpoint = Endpoint(row, strategy, cacher, store, _IdentityConverter() if differs else None, codec)
         read_back = partial(_round_trip, endpoint.codec) if differs else partial(_defaulted, strategy)
         endpoint.read_back = lambda obj: sliced(read_back, obj)
-        endpoint.convert_for_owners = served.kind.owner_converter(self._strict_since).convert
+        endpoint.convert_for_owners = served.kind.owner_converter().convert
         if served.rereading is not None and not served.rereading.done():
             hold_reads(endpoint, served.rereading)
         return endpoint
@@ -338,7 +331,7 @@ class CustomKinds:
         if self._client is None:
             self._client = WebhookClient(self._context)
         webhook = WebhookConverter(self._client, served.kind.webhook or {}).convert
-        convert = _with_schemas(webhook, served.kind, self._strict_since)
+        convert = _with_schemas(webhook, served.kind)
         cacher = served.converted.get(version.name)
         if cacher is None:
             fields = strategy.selectable_fields
@@ -350,7 +343,7 @@ class CustomKinds:
         endpoint.convert = store.in_own_version
         endpoint.read_back = store.read_back
         endpoint.needs_conversion = cacher.needs_conversion
-        endpoint.run_field_operation = partial(served.kind.owner_converter(self._strict_since).with_webhook, webhook)
+        endpoint.run_field_operation = partial(served.kind.owner_converter().with_webhook, webhook)
         return endpoint
 
     def _withdraw(self, name: str, served: _ServingInfo) -> None:
@@ -380,7 +373,7 @@ def _conversion_mode_changed(new: Kind, old: Kind) -> bool:
     return (new.webhook is None) is not (old.webhook is None)
 
 
-def _with_schemas(convert: Convert, kind: Kind, strict_since: int) -> Convert:
+def _with_schemas(convert: Convert, kind: Kind) -> Convert:
     """Wrap a conversion as upstream does: default and prune by an object's own version, then prune by the new."""
     versions = {version.api_version: version for version in kind.versions}
 
@@ -388,7 +381,7 @@ def _with_schemas(convert: Convert, kind: Kind, strict_since: int) -> Convert:
         version = versions.get(obj["apiVersion"])
         if version is not None:
             return version.read(dict(obj))
-        if int(obj["metadata"]["resourceVersion"]) >= strict_since:
+        if obj["apiVersion"] in kind.removed:
             raise removed_version_error(obj["apiVersion"])
         return obj  # stored by <= 0.7.0: the webhook may still know its version
 

@@ -14,6 +14,8 @@ from minik8s.util.world import current_world
 
 #: Keeps a deleted CRD until its custom resources are gone.
 CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
+#: The annotation that lists, with commas, the versions that updates have removed from a CRD. Only the server writes it.
+REMOVED_VERSIONS = "minik8s.io/removed-versions"
 
 
 def _created_cell(obj: Object, now: float) -> str:
@@ -27,6 +29,27 @@ def _record_storage_version(obj: Object) -> None:
     version = next((entry.get("name", "") for entry in versions if entry.get("storage")), "")
     if version and version not in stored:
         stored.append(version)
+
+
+def removed_versions(crd: Object) -> set[str]:
+    """Return the names of the versions that have left a CRD, except those that left under 0.7.0 or earlier."""
+    recorded = (crd["metadata"].get("annotations") or {}).get(REMOVED_VERSIONS)
+    return set(recorded.split(",")) - _version_names(crd) if recorded else set()
+
+
+def _version_names(crd: Object) -> set[str]:
+    return {entry.get("name", "") for entry in crd["spec"].get("versions") or ()}
+
+
+def _record_removed_versions(crd: Object, removed: set[str]) -> None:
+    metadata = crd["metadata"]
+    annotations = {k: v for k, v in (metadata.get("annotations") or {}).items() if k != REMOVED_VERSIONS}
+    if removed:
+        annotations[REMOVED_VERSIONS] = ",".join(sorted(removed))
+    if annotations:
+        metadata["annotations"] = annotations
+    else:
+        metadata.pop("annotations", None)
 
 
 class CustomResourceDefinitionStrategy(Strategy):
@@ -54,12 +77,18 @@ class CustomResourceDefinitionStrategy(Strategy):
     def prepare_for_create(self, obj: Object) -> None:
         super().prepare_for_create(obj)
         _record_storage_version(obj)
+        _record_removed_versions(obj, set())
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
         stored_versions = list(old["status"].get("storedVersions") or ())
         new["status"] = {**old["status"], "storedVersions": stored_versions}
         _record_storage_version(new)
+        _record_removed_versions(new, (removed_versions(old) | _version_names(old)) - _version_names(new))
+
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        super().prepare_for_status_update(new, old)
+        _record_removed_versions(new, removed_versions(old))
 
     def before_delete(self, obj: Object) -> None:
         if meta.is_deleting(obj):

@@ -18,9 +18,7 @@ from minik8s.operatorcheck.checkpoint import Ref, Version
 
 _ROOT = "/registry/"
 #: Bookkeeping, which no operator is judged by.
-_IGNORED = tuple(
-    f"{_ROOT}{name}/" for name in ("events", "leases", "masterleases", "ranges", "ipaddresses", "minik8s-conversion")
-)
+_IGNORED = tuple(f"{_ROOT}{name}/" for name in ("events", "leases", "masterleases", "ranges", "ipaddresses"))
 #: The kinds of which the API server maintains default objects, and the label or annotation that marks those.
 _DEFAULTED = tuple(
     f"{_ROOT}{name}/" for name in ("apiregistration.k8s.io/apiservices", "flowschemas", "prioritylevelconfigurations")

@@ -29,20 +29,20 @@ class OwnerConverter:
     """The field manager's ``Converter`` for one CRD.
 
     - ``alike`` are API versions with one schema, between which a conversion cannot fail.
-    - Objects from before the revision ``strict_since`` only lose the managers of a removed version.
+    - ``removed`` are the API versions that have left the CRD. Managers of any other unknown version are dropped.
     """
 
-    def __init__(self, versions: list[Version], alike: Collection[str], strict_since: int) -> None:
+    def __init__(self, versions: list[Version], alike: Collection[str], removed: Collection[str]) -> None:
         self._versions = {version.api_version: version for version in versions}
         self._alike = alike
-        self._strict_since = strict_since
+        self._removed = removed
 
     def convert(
         self, obj: Object, api_version: str, convert_object: Callable[[Object, str], Object] = _relabelled
     ) -> tuple[Object, Schema] | None:
         version = self._versions.get(api_version)
         if version is None:
-            if self._is_from_earlier_release(obj):  # stored by <= 0.7.0
+            if api_version not in self._removed:  # stored by <= 0.7.0
                 return None
             raise ConversionError(f"request to convert CR to an invalid group/version: {api_version}")
         source = obj["apiVersion"]
@@ -54,10 +54,6 @@ class OwnerConverter:
         except validate.TypedError as error:
             raise ConversionError(str(error)) from None
         return converted, version.schema
-
-    def _is_from_earlier_release(self, obj: Object) -> bool:
-        revision = (obj.get("metadata") or {}).get("resourceVersion") or ""
-        return revision.isdecimal() and float(revision) < self._strict_since
 
     async def with_webhook(
         self, webhook: _Webhook, operation: Callable[[FieldManager], Object], manager: FieldManager

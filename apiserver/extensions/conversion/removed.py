@@ -4,44 +4,21 @@ Such an object is what an incomplete storage migration leaves behind. Every requ
 version is put back. Without a conversion webhook, the watch cache holds all objects as if they were in the storage
 version, so the endpoints of such a kind get a ``CheckedCacher`` and a ``CheckedStore``.
 
-Objects stored by <= 0.7.0 are still served, as those releases served them. The revision of one key in the store tells
-them from later ones.
+A version counts as removed only if the CRD's annotation ``REMOVED_VERSIONS`` lists it. A CRD stored by <= 0.7.0 has
+none, so the objects that those releases served without their version are still served. The annotation is written with
+the removal and is part of the CRD's value, so the answer is the same after a restore, a repair or any other rewrite.
 """
 
-import logging
 from typing import Any
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.cacher import Cacher, ResourceCache
 from minik8s.apiserver.extensions.codec import CustomCodec
 from minik8s.apiserver.storage import KeyValue, Page, Store
-from minik8s.apiserver.storage.store import KeyExists
-
-log = logging.getLogger(__name__)
-_SEGMENT = "minik8s-conversion"
-STRICT_SINCE_KEY = f"{_SEGMENT}/strict-since"
 
 
 def removed_version_error(api_version: str) -> StatusError:
     return StatusError(500, "", f"request to convert CR from an invalid group/version: {api_version}")
-
-
-async def read_strict_since(cacher: Cacher) -> int:
-    """Return the revision from which objects must be in a version of their CRD. The first call on a store fixes it, so
-    call before any custom resource is written. Raise StatusError if the store cannot be read.
-    """
-    # At the start, a wait would let the cacher drop the list from which all custom kinds load.
-    for listed in (cacher.unclaimed or {}).get(_SEGMENT, ()):
-        return listed.revision
-    while (stored := await cacher.store.get(STRICT_SINCE_KEY)) is None:
-        try:
-            return await cacher.store.create(STRICT_SINCE_KEY, b"{}")
-        except KeyExists:
-            continue
-        except StatusError as error:  # custom resources must be deletable also from a full store
-            log.warning("cannot write %s until the next start: %s", STRICT_SINCE_KEY, error.message)
-            return cacher.revision + 1
-    return stored.revision
 
 
 class CheckedCacher:
@@ -116,5 +93,5 @@ class CheckedStore:
         return page
 
     def _check(self, item: KeyValue) -> None:
-        if (api_version := self._codec.removed_version(item.value, item.revision)) is not None:
+        if (api_version := self._codec.removed_version(item.value)) is not None:
             raise removed_version_error(api_version)

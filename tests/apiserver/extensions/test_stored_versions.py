@@ -2,15 +2,16 @@
 
 from contextlib import asynccontextmanager
 
+import orjson
 import pytest
 
-from minik8s.apiserver.extensions.conversion.removed import STRICT_SINCE_KEY
+from minik8s.apiserver.registry.customresource import REMOVED_VERSIONS
 from minik8s.etcd_raft.client import EtcdClient
 from tests.apiserver.admission import webhook_server
 from tests.apiserver.conftest import ANY_STORE, Api, http_client
 from tests.apiserver.extensions.definitions import DEFINITIONS, NUMBER, TEXT, apply, establish, schema, until_gone
 from tests.apiserver.extensions.made import definition, version
-from tests.apiserver.harness import TOKEN, ApiServer, Store
+from tests.apiserver.harness import TOKEN, ApiServer
 from tests.apiserver.watching import watching
 from tests.waiting import eventually_async
 
@@ -190,28 +191,56 @@ async def test_crd_can_be_deleted_with_an_object_of_a_removed_version(pins, api)
     await until_gone(api, pins.definition)
 
 
-@pytest.mark.usefixtures("server")  # for the module's mark; the test has a store of its own
-async def test_objects_that_earlier_releases_left_in_a_removed_version_are_served_changed_and_deleted(pki, tmp_path):
-    store = Store(tmp_path / "store", "etcd_raft")
-    earlier = ApiServer(tmp_path / "earlier", store, pki)
-    store.start()
-    try:
-        async with webhook_server.running(pki) as hooks:
-            async with new_server(earlier, earlier.folder) as api:
-                kinds = [await define_pins(api, hooks, strategy) for strategy in ("None", "Webhook")]
-                for pins in kinds:
-                    await pins.create("a", "v1", size=5)
-                    await pins.create("b", "v1", size=6)
-                    await pins.remove_v1()
-            async with EtcdClient([store.url]) as client:  # the store is now as those releases left it
-                await client.delete(f"/registry/{STRICT_SINCE_KEY}".encode())
-            async with new_server(earlier, tmp_path / "upgraded") as api:
-                for pins in kinds:
-                    pins.api = api
-                    path = pins.path("v2")
-                    assert [obj["spec"]["size"] for obj in (await api.get(path))["items"]] == [5, 6]
-                    assert manager_versions(await pins.apply("a", "v2", size=7)) == ["v2"]
-                    await api.call("DELETE", f"{path}/b")
-                    assert [obj["spec"]["size"] for obj in (await api.get(path))["items"]] == [7]
-    finally:
-        store.stop()
+async def test_only_the_server_records_which_versions_have_left(api):
+    def recorded(crd):
+        return crd["metadata"].get("annotations", {}).get(REMOVED_VERSIONS)
+
+    v1, v2, v3 = version("v1", OLD), version("v2", OLD, storage=False), version("v3", OLD, storage=False)
+    crd = definition("pins", "Pin", v1, v2, v3, scope="Cluster")
+    crd["metadata"]["annotations"] = {REMOVED_VERSIONS: "v0"}
+    await establish(api, crd)
+    path = Pins(api, crd).definition
+    assert recorded(await api.get(path)) is None
+    assert recorded(await api.patch(path, {"spec": {"versions": [v1, v2]}})) == "v3"
+    assert recorded(await api.patch(path, {"spec": {"versions": [v1]}})) == "v2,v3"
+    for target in (path, f"{path}/status"):
+        for annotations in (None, {REMOVED_VERSIONS: "v0"}):
+            assert recorded(await api.patch(target, {"metadata": {"annotations": annotations}})) == "v2,v3"
+    assert recorded(await api.patch(path, {"spec": {"versions": [v1, v3]}})) == "v2"
+    assert "annotations" not in (await api.patch(path, {"spec": {"versions": [v1, v2, v3]}}))["metadata"]
+    await api.call("DELETE", path)
+
+
+async def rewrite(server, pins, *, as_earlier_release=False):
+    """Write a kind's CRD and objects to the store again, at new revisions, as a restore does."""
+    async with EtcdClient([server.store.url]) as client:
+        crd_key = f"/registry/apiextensions.k8s.io/customresourcedefinitions/pins.{pins.group}"
+        for key in (crd_key, *(f"/registry/{pins.group}/pins/{name}" for name in "ab")):
+            (stored,) = (await client.get(key.encode())).kvs
+            obj = orjson.loads(stored.value)
+            if as_earlier_release:
+                obj["metadata"].pop("annotations", None)
+            await client.put(stored.key, orjson.dumps(obj))
+    await pins.api.get(pins.definition)
+
+
+async def test_rewritten_object_of_a_removed_version_is_still_refused(pins, api, server):
+    await pins.create("a", "v1", size=5)
+    await pins.create("b", "v1", size=6)
+    await pins.remove_v1()
+    await rewrite(server, pins)
+    await api.get(f"{pins.path('v2')}/a", 500)
+
+
+async def test_objects_whose_version_left_under_an_earlier_release_are_served_changed_and_deleted(pins, api, server):
+    await pins.create("a", "v1", size=5)
+    await pins.create("b", "v1", size=6)
+    await pins.remove_v1()
+    await rewrite(server, pins, as_earlier_release=True)
+    await pins.redefine(version("v2", NEW), version("v3", NEW, storage=False))
+    await pins.redefine(version("v2", NEW))  # the removal of another version does not concern them
+    path = pins.path("v2")
+    assert [obj["spec"]["size"] for obj in (await api.get(path))["items"]] == [5, 6]
+    assert manager_versions(await pins.apply("a", "v2", size=7)) == ["v2"]
+    await api.call("DELETE", f"{path}/b")
+    assert [obj["spec"]["size"] for obj in (await api.get(path))["items"]] == [7]

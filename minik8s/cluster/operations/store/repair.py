@@ -28,7 +28,7 @@ from minik8s.kubeclient import ApiError, TransportError
 
 _ROOT = "/registry/"
 #: Keys whose values are not objects.
-_NOT_OBJECTS = tuple(f"{_ROOT}{name}/" for name in ("masterleases", "ranges", "minik8s-conversion", "minik8s-progress"))
+_NOT_OBJECTS = tuple(f"{_ROOT}{name}/" for name in ("masterleases", "ranges", "minik8s-progress"))
 #: The start of an object that is encrypted, or in protobuf.
 _OPAQUE = b"k8s"
 _ENCRYPTED = b"k8s:enc:"
