@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 import orjson
 
+from minik8s.api.storekeys import NODE_PORTS
 from minik8s.api.validation.service_rules import (
     has_cluster_ip,
     wants_cluster_ip,
@@ -20,7 +21,6 @@ from minik8s.apiserver.storage import Codec, Store
 from minik8s.apiserver.storage.store import ExtraKeys
 from minik8s.util.world import current_world
 
-PORTS = "ranges/servicenodeports/"
 _RANDOM_ATTEMPTS = 64
 
 
@@ -66,13 +66,15 @@ class ServiceAllocator:
         new_addresses = _addresses_of(new["spec"])
         new_ports = _ports_of(new["spec"])
         extra_keys.free += [self._address_key(a) for a in old_addresses if a not in new_addresses]
-        extra_keys.free += [f"{PORTS}{p}" for p in sorted(old_ports - new_ports)]
+        extra_keys.free += [f"{NODE_PORTS}{p}" for p in sorted(old_ports - new_ports)]
         return extra_keys
 
     def release(self, obj: Object) -> list[str]:
         """Return the allocation keys to delete together with the Service."""
         spec = obj["spec"]
-        return [self._address_key(a) for a in _addresses_of(spec)] + [f"{PORTS}{p}" for p in sorted(_ports_of(spec))]
+        return [self._address_key(a) for a in _addresses_of(spec)] + [
+            f"{NODE_PORTS}{p}" for p in sorted(_ports_of(spec))
+        ]
 
     # --- addresses
 
@@ -154,9 +156,9 @@ class ServiceAllocator:
         needs_node_ports = wants_node_ports(spec) and not all(p.get("nodePort") for p in spec.get("ports") or ())
         if requested <= held and not needs_health_check_port and not needs_node_ports:
             return
-        page = await self._store.range(PORTS)
-        extra_keys.checked = (PORTS, page.revision)
-        taken = {int(item.key.removeprefix(PORTS)) for item in page.items}
+        page = await self._store.range(NODE_PORTS)
+        extra_keys.checked = (NODE_PORTS, page.revision)
+        taken = {int(item.key.removeprefix(NODE_PORTS)) for item in page.items}
         first_users: dict[int, int] = {}
         for index, port in enumerate(spec.get("ports") or ()):
             number = port.get("nodePort")
@@ -177,7 +179,7 @@ class ServiceAllocator:
             if number not in held and (problem := self._port_problem(number, taken | first_users.keys())):
                 field_errors.append(errors.invalid_value("spec.healthCheckNodePort", number, problem))
         for number in sorted(_ports_of(spec) - held):
-            extra_keys.take[f"{PORTS}{number}"] = owner
+            extra_keys.take[f"{NODE_PORTS}{number}"] = owner
 
     def _fill_ports(self, spec: Object, used: set[int], *, share: bool) -> None:
         """Allocate the missing NodePorts, and add them to ``used``. With ``share``, entries with the same port and

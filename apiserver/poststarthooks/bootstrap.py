@@ -17,6 +17,7 @@ from pathlib import Path
 import orjson
 
 from minik8s.api import podnetworks
+from minik8s.api.storekeys import MASTER_LEASES
 from minik8s.apimachinery import resources
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
@@ -37,7 +38,6 @@ from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
-LEASES = "masterleases/"
 _LEASE_SECONDS = 15
 _RENEW_SECONDS = 10.0
 _RETRY_SECONDS = 1.0
@@ -327,7 +327,7 @@ class _LeaseEndpointReconciler:
             return
         self._lease = (await client.lease_grant(_LEASE_SECONDS)).id
         address = self._context.options.advertise_address
-        await client.put(store.full(LEASES + address), b"{}", lease=self._lease)
+        await client.put(store.full(MASTER_LEASES + address), b"{}", lease=self._lease)
 
     async def _remove_endpoint(self) -> None:
         """Remove this server from the endpoints at shutdown, unless it is the last one."""
@@ -341,8 +341,8 @@ class _LeaseEndpointReconciler:
             log.info("this server's endpoint stays until its lease ends: %s", error)
 
     async def _publish(self) -> None:
-        page = await self._context.store.range(LEASES)
-        addresses = sorted(item.key.removeprefix(LEASES) for item in page.items)
+        page = await self._context.store.range(MASTER_LEASES)
+        addresses = sorted(item.key.removeprefix(MASTER_LEASES) for item in page.items)
         if not addresses:
             return
         await _create_or_update(self._context, "", "endpoints", self._endpoints(addresses))

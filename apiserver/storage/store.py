@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, Protocol
 
 import orjson
 
+from minik8s.api.storekeys import PROGRESS_MARK
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.metrics import RequestTerminated
 from minik8s.apiserver.timeslice import forbid_interruption, run_to_completion
@@ -42,7 +43,6 @@ _LARGER_THAN_MAX = "message larger than max"
 #: The most extra keys on one level of a transaction. etcd adds up the levels of a nested one, and allows 128 operations
 #: (``--max-txn-ops``). Three levels stay below that, and hold more keys than there are ports.
 _WIDTH = 41
-_PROGRESS_KEY = "minik8s-progress/mark"
 
 
 class KeyValue(NamedTuple):
@@ -240,7 +240,7 @@ class Store:
     async def mark_progress(self) -> int:
         """Write a key that means nothing, and return the revision, which its event then brings to every watch."""
         try:
-            return (await self.client.put(self.full(_PROGRESS_KEY), b"{}")).revision
+            return (await self.client.put(self.full(PROGRESS_MARK), b"{}")).revision
         except EtcdError as error:
             raise store_error(error) from error
 

@@ -9,6 +9,7 @@ from urllib.parse import urlsplit
 
 import orjson
 
+from minik8s.api import storekeys
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster.operations.store import snapshots
 from minik8s.cluster.state.home import Home
@@ -18,7 +19,7 @@ from minik8s.operatorcheck.checkpoint import Ref, Version
 
 _ROOT = "/registry/"
 #: Bookkeeping, which no operator is judged by.
-_IGNORED = tuple(f"{_ROOT}{name}/" for name in ("events", "leases", "masterleases", "ranges", "ipaddresses"))
+_IGNORED = tuple(_ROOT + prefix for prefix in ("events/", "leases/", "ipaddresses/", *storekeys.NOT_OBJECTS))
 #: The kinds of which the API server maintains default objects, and the label or annotation that marks those.
 _DEFAULTED = tuple(
     f"{_ROOT}{name}/" for name in ("apiregistration.k8s.io/apiservices", "flowschemas", "prioritylevelconfigurations")

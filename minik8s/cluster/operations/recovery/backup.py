@@ -21,6 +21,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.api import storekeys
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import keyfiles
@@ -51,7 +52,7 @@ from minik8s.util.linux.privileges import has_root
 _FORMAT = 2
 _HEADER = "backup.json"
 _STORE = "store.db"
-_API_SERVERS = "/registry/masterleases/"
+_API_SERVERS = f"/registry/{storekeys.MASTER_LEASES}"
 _MAX_HEADER_BYTES = 1 << 16
 _CHUNK_BYTES = 1 << 20
 #: What a killed command leaves in the cluster's directory.

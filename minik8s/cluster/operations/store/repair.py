@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 import orjson
 
+from minik8s.api import storekeys
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import store, storepeers
 from minik8s.cluster.operations.rewrites import localize
@@ -27,8 +28,7 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient import ApiError, TransportError
 
 _ROOT = "/registry/"
-#: Keys whose values are not objects.
-_NOT_OBJECTS = tuple(f"{_ROOT}{name}/" for name in ("masterleases", "ranges", "minik8s-progress"))
+_NOT_OBJECTS = tuple(_ROOT + prefix for prefix in storekeys.NOT_OBJECTS)
 #: The start of an object that is encrypted, or in protobuf.
 _OPAQUE = b"k8s"
 _ENCRYPTED = b"k8s:enc:"

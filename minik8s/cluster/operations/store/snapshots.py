@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 
 import orjson
 
+from minik8s.api import storekeys
 from minik8s.api.pod import is_terminal
 from minik8s.cluster import ClusterError
 from minik8s.cluster.providers.registry import store_members
@@ -43,7 +44,7 @@ _NAME = re.compile(r"[A-Za-z0-9][-._A-Za-z0-9]{0,62}")
 _ORDER = "order"
 #: Leases of the API servers and of the cluster's components, and the workers' copy of the settings.
 _NEVER_RESTORED = (
-    "masterleases/",
+    storekeys.MASTER_LEASES,
     "leases/kube-system/",
     "leases/kube-node-lease/",
     "secrets/kube-system/minik8s-settings",
