@@ -17,12 +17,14 @@ from minik8s.apimachinery.apply import FieldManager
 from minik8s.apimachinery.apply.fieldmanager import Converter as OwnerConversion
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.cacher import Cacher, Entry
+from minik8s.apiserver.cacher import Entry
+from minik8s.apiserver.cacher.interface import EndpointCacher
 from minik8s.apiserver.encoding.negotiation import Form
 from minik8s.apiserver.forms import AnyForm, Converter, PlainForm, form_for
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.registry.managedfields import field_manager
-from minik8s.apiserver.storage import Codec, Store
+from minik8s.apiserver.storage import Codec
+from minik8s.apiserver.storage.interface import EndpointStore
 from minik8s.apiserver.storage.store import ExtraKeys
 from minik8s.apiserver.timeslice import sliced
 
@@ -46,8 +48,8 @@ class Endpoint:
         self,
         resource: Resource,
         strategy: Strategy,
-        cacher: Cacher,
-        store: Store,
+        cacher: EndpointCacher,
+        store: EndpointStore,
         converter: Converter | None = None,
         codec: Codec | None = None,
     ) -> None:

@@ -16,7 +16,8 @@ from minik8s.apimachinery import meta, resources
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.cacher import Cacher, Change, ResourceCache, additions
+from minik8s.apiserver.cacher import Change, ResourceCache, additions
+from minik8s.apiserver.cacher.interface import EndpointCacher
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.extensions.codec import CustomCodec, ServedCodec
@@ -31,6 +32,7 @@ from minik8s.apiserver.extensions.strategy import CustomStrategy
 from minik8s.apiserver.extensions.version import Version, deprecation
 from minik8s.apiserver.registry.customresource import removed_versions
 from minik8s.apiserver.storage.codec import Codec
+from minik8s.apiserver.storage.interface import EndpointStore
 from minik8s.apiserver.storage.store import Store
 from minik8s.apiserver.timeslice import sliced
 from minik8s.apiserver.webhooks.client import WebhookClient
@@ -302,15 +304,15 @@ class CustomKinds:
         resources.change(add=served.rows)
 
     def _endpoint(self, row: Resource, version: Version, strategy: CustomStrategy, served: _ServingInfo) -> Endpoint:
-        cacher = self._context.cacher
-        store = served.store
+        cacher: EndpointCacher = self._context.cacher
+        store: EndpointStore = served.store
         stored = served.cache.codec
         if isinstance(stored, RawCodec):
             return self._converting_endpoint(row, version, strategy, served, stored)
         assert isinstance(stored, CustomCodec), "the cache of a custom kind"
         if served.kind.removed:
-            cacher = cast(Cacher, CheckedCacher(cacher, served.cache, stored))
-            store = cast(Store, CheckedStore(store, stored))
+            cacher = CheckedCacher(cacher, served.cache, stored)
+            store = CheckedStore(store, stored)
         differs = served.kind.has_mixed_versions or version.name in served.kind.differing
         if version is served.kind.storage and not differs:
             endpoint = Endpoint(row, strategy, cacher, store)

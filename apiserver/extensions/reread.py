@@ -5,10 +5,10 @@ Upstream builds a new cache instead, for which reads wait. Here they wait until 
 
 import asyncio
 import logging
-from typing import Any, cast
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.cacher import Cacher, ResourceCache
+from minik8s.apiserver.cacher.interface import CacherWrapper, EndpointCacher
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.extensions.codec import CustomCodec
 from minik8s.apiserver.timeslice import sliced
@@ -50,7 +50,7 @@ async def reread(cacher: Cacher, cache: ResourceCache, codec: CustomCodec) -> No
 def hold_reads(endpoint: Endpoint, rereading: asyncio.Task[None]) -> None:
     """Make an endpoint's reads from the watch cache wait until ``rereading`` is done."""
     cacher = endpoint.cacher
-    endpoint.cacher = cast(Cacher, _RereadGate(cacher, rereading))
+    endpoint.cacher = _RereadGate(cacher, rereading)
 
     def release(_: object) -> None:
         endpoint.cacher = cacher
@@ -58,15 +58,12 @@ def hold_reads(endpoint: Endpoint, rereading: asyncio.Task[None]) -> None:
     rereading.add_done_callback(release)
 
 
-class _RereadGate:
+class _RereadGate(CacherWrapper):
     """Wraps a cacher to gate the calls with which a read waits for the cache; all others pass through."""
 
-    def __init__(self, cacher: Cacher, rereading: asyncio.Task[None]) -> None:
-        self._cacher = cacher
+    def __init__(self, cacher: EndpointCacher, rereading: asyncio.Task[None]) -> None:
+        super().__init__(cacher)
         self._rereading = rereading
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._cacher, name)
 
     async def consistent(self) -> int:
         await asyncio.wait((self._rereading,))

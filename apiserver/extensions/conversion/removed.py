@@ -9,34 +9,27 @@ none, so the objects that those releases served without their version are still 
 the removal and is part of the CRD's value, so the answer is the same after a restore, a repair or any other rewrite.
 """
 
-from typing import Any
-
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apiserver.cacher import Cacher, ResourceCache
+from minik8s.apiserver.cacher import ResourceCache
+from minik8s.apiserver.cacher.interface import CacherWrapper, EndpointCacher
 from minik8s.apiserver.extensions.codec import CustomCodec
-from minik8s.apiserver.storage import KeyValue, Page, Store
+from minik8s.apiserver.storage import KeyValue, Page
+from minik8s.apiserver.storage.interface import EndpointStore
 
 
 def removed_version_error(api_version: str) -> StatusError:
     return StatusError(500, "", f"request to convert CR from an invalid group/version: {api_version}")
 
 
-class CheckedCacher:
+class CheckedCacher(CacherWrapper):
     """Wraps the server's ``Cacher`` for one custom kind. It is incomplete while ``cache`` has an object of a removed
     version: gets, lists and writes then read the store, and new watches fail.
     """
 
-    def __init__(self, cacher: Cacher, cache: ResourceCache, codec: CustomCodec) -> None:
-        self._cacher = cacher
+    def __init__(self, cacher: EndpointCacher, cache: ResourceCache, codec: CustomCodec) -> None:
+        super().__init__(cacher)
         self._cache = cache
         self._seen = codec.in_removed_versions
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._cacher, name)
-
-    @property
-    def revision(self) -> int:
-        return self._cacher.revision
 
     @property
     def is_incomplete(self) -> bool:
@@ -69,16 +62,15 @@ class CheckedCacher:
 class CheckedStore:
     """Wraps a custom kind's ``Store``, and raises 500 for each object that it reads in a removed version."""
 
-    def __init__(self, store: Store, codec: CustomCodec) -> None:
+    def __init__(self, store: EndpointStore, codec: CustomCodec) -> None:
         self._store = store
         self._codec = codec
-        # Bound here, to keep ``__getattr__`` off the path of writes.
+        self.prefix = store.prefix
         self.create = store.create
         self.replace = store.replace
         self.delete = store.delete
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._store, name)
+        self.is_stale = store.is_stale
+        self.holds = store.holds
 
     async def get(self, key: str) -> KeyValue | None:
         item = await self._store.get(key)
