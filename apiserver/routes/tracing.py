@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from fastapi import APIRouter
 from starlette.middleware import Middleware
 
+from minik8s.api import storekeys
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.request import REQUEST, Receive, Scope, Send
 from minik8s.apiserver.routes.base import PlainRoute
@@ -46,7 +47,7 @@ class LazyTracing:
         await self._load().serve(scope[REQUEST])
 
     def _on_store_change(self, change: KeyValue) -> None:
-        if change.key.startswith("minik8s-tracing/" if self._api else "minik8s-tracing/on/"):
+        if change.key.startswith(storekeys.TRACING if self._api else storekeys.TRACING_SWITCHES):
             self._load().tracer.observe(change)
 
     def _load(self) -> TracingApi:

@@ -9,6 +9,7 @@ from collections.abc import Awaitable
 
 from starlette.middleware import Middleware
 
+from minik8s.api.storekeys import TRACING_SWITCHES
 from minik8s.apimachinery.errors import StatusError, bad_request, quote
 from minik8s.apiserver.authorization.node import node_name
 from minik8s.apiserver.context import Context
@@ -19,7 +20,7 @@ from minik8s.apiserver.response import Response, json_response, not_allowed, pag
 from minik8s.apiserver.storage.store import store_error
 from minik8s.apiserver.tracing.documents import Settings, Upload
 from minik8s.apiserver.tracing.filters import FiltersPassed, TracingFilter
-from minik8s.apiserver.tracing.tracer import SETTINGS_KEY, SWITCHES, Tracer
+from minik8s.apiserver.tracing.tracer import SETTINGS_KEY, Tracer
 from minik8s.componentbase.tracing import otlp
 from minik8s.etcd_raft.client import EtcdError
 
@@ -104,7 +105,7 @@ class TracingApi:
         if not _SESSION_NAME.fullmatch(name):
             raise bad_request(f"a session name has up to 63 lower-case letters, digits and dashes: {quote(name[:80])}")
         store = self._store
-        key = store.full(f"{SWITCHES}sessions/{name}")
+        key = store.full(f"{TRACING_SWITCHES}sessions/{name}")
         if keep:
             await store.client.put(key, b"{}", lease=await store.lease(SESSION_SECONDS))
         else:

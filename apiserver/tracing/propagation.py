@@ -11,13 +11,14 @@ from typing import Any
 
 import orjson
 
+from minik8s.api import storekeys
 from minik8s.apiserver.storage import Store
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.tracing.spans import Recorder, Span
 from minik8s.etcd_raft.client import op_put
 from minik8s.etcd_raft.client.timed import TimedTransactions
 
-CONTEXT_KEY = "minik8s-tracing/context"
+CONTEXT_KEY = f"{storekeys.TRACING}context"
 #: How many revisions' contexts are kept, for watches that resume.
 _MAX_REVISIONS = 1024
 _RAFT_LOOP = "minik8s.etcd_raft.server.node"

@@ -1,6 +1,6 @@
 """Follows the cluster's tracing switch, and collects spans while it is on.
 
-Tracing is on while the store has a key below ``SWITCHES``: ``settings``, which stays until it is switched off, or a
+Tracing is on while the store has a key below ``TRACING_SWITCHES``: ``settings``, which stays until it is switched off, or a
 session, which has a lease. Sessions let ``mk8s trace`` switch tracing on without anything to restore afterwards.
 
 Spans go into this server's buffer and to the OTLP exporter. They are also put under ``SPANS_KEY``, from where the
@@ -17,6 +17,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.api.storekeys import TRACING, TRACING_SWITCHES
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import unobserved
@@ -34,9 +35,8 @@ from minik8s.util import wait
 
 log = logging.getLogger(__name__)
 
-SWITCHES = "minik8s-tracing/on/"
-SETTINGS_KEY = SWITCHES + "settings"
-SPANS_KEY = "minik8s-tracing/spans"
+SETTINGS_KEY = TRACING_SWITCHES + "settings"
+SPANS_KEY = f"{TRACING}spans"
 #: How long traces can still be read after tracing was switched off, in seconds.
 RETENTION_SECONDS = 900.0
 #: The pause between two puts of spans, and the most bytes of JSON in one; spans beyond that stay on this server.
@@ -106,7 +106,7 @@ class Tracer:
 
     def observe(self, change: KeyValue) -> None:
         """Handle a put or, with an empty value, a deletion of one of tracing's keys in the store."""
-        if change.key.startswith(SWITCHES):
+        if change.key.startswith(TRACING_SWITCHES):
             switches = {**self._switches, change.key: change.value}
             self._switch({key: value for key, value in switches.items() if value})
         elif self._propagation is None or not change.value:
@@ -221,7 +221,7 @@ class Tracer:
 
     async def _recheck(self) -> None:
         before = self._switches
-        page = await self._context.store.range(SWITCHES)
+        page = await self._context.store.range(TRACING_SWITCHES)
         if before is self._switches:  # otherwise the watch has delivered a newer state meanwhile
             self._switch({item.key: item.value for item in page.items if item.key in before})
 

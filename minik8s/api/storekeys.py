@@ -9,6 +9,9 @@ MASTER_LEASES = "masterleases/"
 NODE_PORTS = "ranges/servicenodeports/"
 #: Written only to bring the store's revision to every watch.
 PROGRESS_MARK = "minik8s-progress/mark"
+#: The prefix of what the API servers share while tracing is on, and of the keys that switch it on.
+TRACING = "minik8s-tracing/"
+TRACING_SWITCHES = f"{TRACING}on/"
 
 #: The prefixes of all such keys. ``ranges/`` also has the allocation bitmaps in a store that upstream has written.
-NOT_OBJECTS = (MASTER_LEASES, "ranges/", PROGRESS_MARK)
+NOT_OBJECTS = (MASTER_LEASES, "ranges/", PROGRESS_MARK, TRACING)

@@ -9,6 +9,7 @@ see every change, and components react as usual. The exceptions to an exact rest
 - Nodes keep their status, and nodes that joined since stay.
 - Events and Leases created since are deleted, except those of the cluster's components; deleted ones are not
   restored.
+- Tracing stays on or off.
 - Data in volumes is left as it is.
 """
 
@@ -42,9 +43,11 @@ _ROOT_END = "/registry0"
 _NAME = re.compile(r"[A-Za-z0-9][-._A-Za-z0-9]{0,62}")
 #: Beside the snapshots: their names, oldest first.
 _ORDER = "order"
-#: Leases of the API servers and of the cluster's components, and the workers' copy of the settings.
+#: Leases of the API servers and of the cluster's components, the state of tracing, and the workers' copy of the
+#: settings.
 _NEVER_RESTORED = (
     storekeys.MASTER_LEASES,
+    storekeys.TRACING,
     "leases/kube-system/",
     "leases/kube-node-lease/",
     "secrets/kube-system/minik8s-settings",
