@@ -81,8 +81,8 @@ def port_servers(
         servers[Place(ip, port.protocol, port.port)] = external
     for ip in port.load_balancer_ips:
         servers[Place(ip, port.protocol, port.port)] = replace(external, source_ranges=_sources(port, ip, settings))
-    # Without a local endpoint, upstream falls back to the cluster's. Only a port with an external address has those.
-    internal = usable.local if port.internal_local and usable.local else usable.cluster
+    # Unlike kube-proxy's IPVS mode, never fall back to other nodes: the policy promises that traffic stays here.
+    internal = usable.local if port.internal_local else usable.cluster
     servers[Place(port.cluster_ip, port.protocol, port.port)] = Server(
         Access.CLUSTER_IP, internal, port.affinity_seconds, health_check_node_port=port.health_check_node_port
     )

@@ -21,6 +21,7 @@ import subprocess
 import sys
 from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import dataclass
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from random import Random
 from typing import NamedTuple
@@ -180,6 +181,7 @@ class _Result(NamedTuple):
 
 _Observed = dict[_Route, set[_Result]]
 _DROPPED = _Result("", "dropped")
+_REFUSED = _Result("", "refused")
 _SEES_CALLER = "sees the caller"
 
 
@@ -208,7 +210,7 @@ async def _call(network: Network, route: _Route, target: _Target, seconds: float
     except TimeoutError, PermissionError:  # the sender of a datagram learns that its own node has filtered it
         return _DROPPED
     except OSError:
-        return _Result("", "refused")
+        return _REFUSED
     is_caller = source == _FAMILIES[route.family].callers[route.caller]
     return _Result(server, _SEES_CALLER if is_caller else "sees the node")
 
@@ -282,23 +284,35 @@ def _describe_shared_affinity(observed: _Observed, mode: str) -> Iterator[str]:
                 yield f"{mode}: sticky: {family}: {caller} to all addresses: {len(servers)} of its endpoints"
 
 
-def _without_remote_replies(observed: _Observed, script: Script) -> _Observed:
-    """Return what kube-proxy's IPVS mode would have shown if the other nodes' pods really were there.
-
-    Without a local endpoint, it sends a client outside to a remote one, and relies on the loss of the reply, which
-    does not pass this node. Here every reply does.
-    """
+def _with_listed_differences(observed: _Observed, script: Script) -> _Observed:
+    """Return what our IPVS mode must show, given what kube-proxy's has shown. ``differences.txt`` lists each case."""
+    service = next((step for step in script if "service" in step), {})
     endpoints = [endpoint for step in script if "slice" in step for endpoint in step["slice"]["endpoints"]]
     local = {endpoint["addresses"][0] for endpoint in endpoints if endpoint.get("nodeName") == "node"}
 
-    def is_lost(route: _Route, result: _Result) -> bool:
-        is_direct = route.caller == "client" and result.detail == _SEES_CALLER
-        return is_direct and _FAMILIES[route.family].pods[result.server] not in local
+    def expected(route: _Route, result: _Result) -> _Result:
+        is_remote = bool(result.server) and _FAMILIES[route.family].pods[result.server] not in local
+        if is_remote and route.place == "cluster IP" and service["service"].get("internalTrafficPolicy") == "Local":
+            return _REFUSED
+        if is_remote and route.caller == "client" and result.detail == _SEES_CALLER:
+            return _DROPPED  # kube-proxy relies on the loss of a reply that does not pass the node, but here all do
+        is_nodes_call_refused = (route.caller, route.place, result) == ("node", "balancer", _REFUSED)
+        return _DROPPED if is_nodes_call_refused and _excludes_node(service, route.family) else result
 
-    return {
-        route: {_DROPPED if is_lost(route, result) else result for result in results}
-        for route, results in observed.items()
-    }
+    return {route: {expected(route, result) for result in results} for route, results in observed.items()}
+
+
+def _excludes_node(service: Object, family: str) -> bool:
+    """Return whether a Service's step gives the proxy a load balancer whose source ranges do not admit the node."""
+    addresses = _FAMILIES[family]
+    spec = service["service"]
+    ingress = service.get("status", {}).get("loadBalancer", {}).get("ingress", ())
+    if family not in spec["ipFamilies"] or {"ip": addresses.balancer, "ipMode": "VIP"} not in ingress:
+        return False
+    node = ip_address(addresses.node)
+    networks = map(ip_network, spec.get("loadBalancerSourceRanges", ()))
+    ranges = [network for network in networks if network.version == node.version]
+    return bool(ranges) and not any(node in network for network in ranges)
 
 
 # --- the nodes --------------------------------------------------------------------------------------------------------
@@ -399,7 +413,7 @@ class ProxyComparison(Comparison):
                 await create(f"{name}-next")
             real, ours = await asyncio.gather(*map(observe, targets))
         if "ipvs" in real:
-            real["ipvs"] = _without_remote_replies(real["ipvs"], script)
+            real["ipvs"] = _with_listed_differences(real["ipvs"], script)
         real_text = [line for mode in ours for line in _describe(real[_MODES[mode]], mode)]
         our_text = [line for mode in ours for line in _describe(ours[mode], mode)]
         return self.difference(len(script), "\n".join(real_text), "\n".join(our_text))

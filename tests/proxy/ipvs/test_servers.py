@@ -42,9 +42,9 @@ def test_the_external_policy_decides_the_endpoints_of_a_node_port(is_local, endp
 
 
 @pytest.mark.parametrize(
-    ("node_port", "endpoints", "used"), [(0, [THERE], []), (30080, [THERE], [THERE]), (30080, [HERE, THERE], [HERE])]
+    ("node_port", "endpoints", "used"), [(0, [THERE], []), (30080, [THERE], []), (30080, [HERE, THERE], [HERE])]
 )
-def test_the_internal_policy_falls_back_to_other_nodes_only_with_an_external_address(node_port, endpoints, used):
+def test_the_internal_policy_never_uses_the_endpoints_of_other_nodes(node_port, endpoints, used):
     port = ServicePort("default/web", "", "tcp", "10.96.0.10", 80, node_port=node_port, internal_local=True)
     assert servers.port_servers(port, endpoints, Settings(), [])[Place("10.96.0.10", "tcp", 80)].endpoints == used
 
