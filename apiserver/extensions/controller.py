@@ -19,7 +19,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.extensions.conditions import condition, status
 from minik8s.apiserver.handlers import commit
-from minik8s.apiserver.handlers.delete import delete_object
+from minik8s.apiserver.handlers.delete import Deletion
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.registry.customresource import CLEANUP_FINALIZER
 from minik8s.apiserver.request import Request
@@ -253,7 +253,7 @@ class CRDController:
             namespace, _, name = key.rpartition("/")
             async with semaphore:
                 try:
-                    await delete_object(request, endpoint, chain, namespace, name, {}, dry_run=False)
+                    await Deletion(request, endpoint, chain, namespace, name, {}, dry_run=False).run()
                 except StatusError as error:
                     if error.code != 404:
                         raise

@@ -74,7 +74,7 @@ async def delete(request: Request, endpoint: Endpoint, chain: Chain) -> Response
     options = await read_options(request)
     dry_run = decode.dry_run(request, options)
     _warn_of_orphans(request, endpoint, options)
-    obj, removed = await delete_object(request, endpoint, chain, info.namespace, info.name, options, dry_run=dry_run)
+    obj, removed = await Deletion(request, endpoint, chain, info.namespace, info.name, options, dry_run=dry_run).run()
     if removed and endpoint.resource.group_resource not in _RETURNS_OBJECT:
         return json_response(success(endpoint, obj), request)
     asked_to_wait = options.get("orphanDependents") is False  # as upstream, a Foreground deletion gets 200
@@ -102,7 +102,7 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
                         return
                     target = remaining.popleft()
                     namespace = target.get("namespace", "")
-                    deletion = _Deletion(request, endpoint, chain, namespace, target["name"], options, dry_run=dry_run)
+                    deletion = Deletion(request, endpoint, chain, namespace, target["name"], options, dry_run=dry_run)
                     plan = await deletion.plan()
                 await deletion.commit(plan)
             except StatusError as error:
@@ -197,21 +197,6 @@ def _check_type(options: Object, field: str, kind: type) -> None:
         )
 
 
-async def delete_object(
-    request: Request,
-    endpoint: Endpoint,
-    chain: Chain,
-    namespace: str,
-    name: str,
-    options: Object,
-    *,
-    dry_run: bool,
-) -> tuple[Object, bool]:
-    """Delete one object or mark it for deletion; return its last state and whether it was removed."""
-    deletion = _Deletion(request, endpoint, chain, namespace, name, options, dry_run=dry_run)
-    return await deletion.commit(await deletion.plan())
-
-
 class _Plan(NamedTuple):
     """An admitted deletion: ``current`` at ``revision`` becomes ``new``, and goes at once if ``removed``."""
 
@@ -222,7 +207,7 @@ class _Plan(NamedTuple):
     is_from_store: bool
 
 
-class _Deletion:
+class Deletion:
     """The deletion of one object. ``plan`` writes nothing; ``commit`` plans again if the object has changed since."""
 
     def __init__(
@@ -243,6 +228,10 @@ class _Deletion:
         self._name = name
         self._options = options
         self._dry_run = dry_run
+
+    async def run(self) -> tuple[Object, bool]:
+        """Delete the object or mark it for deletion; return its last state and whether it was removed."""
+        return await self.commit(await self.plan())
 
     async def plan(self) -> _Plan:
         """Run preconditions and admission on the cached object, or on the stored one if they refuse a stale one."""

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 from minik8s.apiserver.handlers import commit
-from minik8s.apiserver.handlers.delete import delete_object
+from minik8s.apiserver.handlers.delete import Deletion
 from tests.apiserver.registry.made import create, pod, strategy_of
 
 
@@ -34,7 +34,7 @@ def endpoint(cached, stored):
 
 async def delete(served, *, dry_run):
     request = SimpleNamespace(user=None, info=SimpleNamespace(verb="delete"), warnings=[], annotations={}, waits=[])
-    deleted, _ = await delete_object(request, served, AsyncMock(), "default", "p", {}, dry_run=dry_run)
+    deleted, _ = await Deletion(request, served, AsyncMock(), "default", "p", {}, dry_run=dry_run).run()
     return deleted["metadata"]
 
 

@@ -10,7 +10,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import set_namespace, wipe_system_fields
-from minik8s.apiserver.handlers.delete import UNSAFE_DELETION, check_options, check_preconditions, delete_object
+from minik8s.apiserver.handlers.delete import UNSAFE_DELETION, Deletion, check_options, check_preconditions
 from minik8s.apiserver.handlers.subresources.admission import admit_created
 from minik8s.apiserver.handlers.subresources.container import find_pod
 from minik8s.apiserver.request import Request
@@ -58,7 +58,7 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
             options.setdefault("preconditions", {}).setdefault("uid", pod["metadata"]["uid"])
     if not dry_run:
         await _mark_disrupted(endpoint, pod, options)
-    await delete_object(request, endpoint, _ADMITTED, info.namespace, name, options, dry_run=dry_run)
+    await Deletion(request, endpoint, _ADMITTED, info.namespace, name, options, dry_run=dry_run).run()
     body = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
     return json_response(body, request, 201)
 
