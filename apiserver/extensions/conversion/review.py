@@ -1,6 +1,6 @@
 """Builds ``ConversionReview`` requests and validates the responses, with upstream's checks and messages."""
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from minik8s.api.validation.objectmeta import validate_annotations, validate_labels
 from minik8s.apimachinery.errors import aggregate, quote
@@ -18,6 +18,22 @@ class ConversionFailed(Exception):
 
 class InvalidObjects(ConversionFailed):
     """The webhook reported success, but returned the wrong number of objects or an invalid one."""
+
+
+class _Prefixes(NamedTuple):
+    """How the messages about one converted object begin, by what is wrong with it."""
+
+    type: str
+    identity: str
+    metadata: str
+
+
+_ALONE = _Prefixes("returned invalid object at index 0: ", "returned invalid object: ", "returned invalid metadata: ")
+
+
+def _in_list(index: int) -> _Prefixes:
+    invalid = f"returned invalid converted object at index {index}: "
+    return _Prefixes(invalid, invalid, f"returned invalid metadata in object at index {index}: ")
 
 
 def build_review(versions: list[str], uid: str, wanted: str, objects: list[Object]) -> Object:
@@ -40,7 +56,11 @@ def parse_response(answer: Any, review: Object) -> list[Object]:
     if len(objects) != len(request["objects"]):
         raise InvalidObjects(f"returned {len(objects)} objects, expected {len(request['objects'])}")
     pairs = zip(request["objects"], objects, strict=True)
-    return [_check_converted(before, after, request["desiredAPIVersion"], i) for i, (before, after) in enumerate(pairs)]
+    api_version = request["desiredAPIVersion"]
+    return [
+        _check_converted(before, after, api_version, _ALONE if len(objects) == 1 else _in_list(index))
+        for index, (before, after) in enumerate(pairs)
+    ]
 
 
 def _converted_objects(answer: Any, api_version: str, uid: str) -> list[Any]:
@@ -66,23 +86,24 @@ def _converted_objects(answer: Any, api_version: str, uid: str) -> list[Any]:
     return [jsonvalue.with_integers(obj) for obj in objects] if isinstance(objects, list) else []
 
 
-def _check_converted(original: Object, converted: Any, api_version: str, index: int) -> Object:
+def _check_converted(original: Object, converted: Any, api_version: str, prefixes: _Prefixes) -> Object:
     """Validate a converted object and return it with the original's metadata, except labels and annotations."""
-    prefix = f"returned invalid converted object at index {index}: "
     if not isinstance(converted, dict) or converted.get("apiVersion") != api_version:
         received = converted.get("apiVersion") if isinstance(converted, dict) else None
-        raise InvalidObjects(f"{prefix}invalid groupVersion (expected {api_version}, received {received})")
+        raise InvalidObjects(f"{prefixes.type}invalid groupVersion (expected {api_version}, received {received})")
     if converted.get("kind") != original["kind"]:
-        raise InvalidObjects(f"{prefix}invalid kind (expected {original['kind']}, received {converted.get('kind')})")
+        raise InvalidObjects(
+            f"{prefixes.type}invalid kind (expected {original['kind']}, received {converted.get('kind')})"
+        )
     metadata = converted.get("metadata")
     old = original.get("metadata") or {}  # an apply also converts objects from which it has pruned that
     if not isinstance(metadata, dict):
-        raise InvalidObjects(f"{prefix}missing metadata in converted object")
+        raise InvalidObjects(f"{prefixes.metadata}missing metadata in converted object")
 
     for field, label in _IDENTITY_FIELDS:
         if metadata.get(field, "") != old.get(field, ""):
             raise InvalidObjects(
-                f"{prefix}must have the same {label}: {old.get(field, '')} != {metadata.get(field, '')}"
+                f"{prefixes.identity}must have the same {label}: {old.get(field, '')} != {metadata.get(field, '')}"
             )
     restored = {k: v for k, v in old.items() if k not in ("labels", "annotations")}
     for field, validator in (("labels", validate_labels), ("annotations", validate_annotations)):
@@ -90,8 +111,8 @@ def _check_converted(original: Object, converted: Any, api_version: str, index: 
         if values is None or values == {}:
             continue
         if not isinstance(values, dict) or not all(isinstance(text, str) for text in values.values()):
-            raise InvalidObjects(f"{prefix}invalid metadata.{field} in converted object")
+            raise InvalidObjects(f"{prefixes.metadata}invalid metadata.{field} in converted object")
         if values != old.get(field) and (field_errors := validator(values, f"metadata.{field}")):
-            raise InvalidObjects(prefix + aggregate(map(str, field_errors)))
+            raise InvalidObjects(prefixes.metadata + aggregate(map(str, field_errors)))
         restored[field] = values
     return {**converted, "metadata": restored}

@@ -220,18 +220,31 @@ def test_conversion_webhook_may_change_only_labels_and_annotations_in_metadata()
         (response(GOOD, uid="other"), 'expected response.uid="uid", got "other"'),
         (response(GOOD, result={}), "response.result.status was '', not 'Success'"),
         (response(), "returned 0 objects, expected 1"),
-        (response(OBJECT), "returned invalid converted object at index 0: invalid groupVersion (expected a.b/v2, received a.b/v1)"),
-        (response({**GOOD, "kind": "X"}), "returned invalid converted object at index 0: invalid kind (expected Server, received X)"),
+        (response(OBJECT), "returned invalid object at index 0: invalid groupVersion (expected a.b/v2, received a.b/v1)"),
+        (response({**GOOD, "kind": "X"}), "returned invalid object at index 0: invalid kind (expected Server, received X)"),
         (response({**GOOD, "metadata": {"name": "t", "uid": "u"}}),
-         "returned invalid converted object at index 0: must have the same name: s != t"),
+         "returned invalid object: must have the same name: s != t"),
         (response({**GOOD, "metadata": {"name": "s", "uid": "u", "labels": {"a": 1}}}),
-         "returned invalid converted object at index 0: invalid metadata.labels in converted object"),
+         "returned invalid metadata: invalid metadata.labels in converted object"),
     ],
 )  # fmt: skip
 def test_invalid_conversion_responses_are_rejected(answer: Any, why: str) -> None:
     with pytest.raises(ConversionFailed) as error:
         parse_response(json.loads(json.dumps(answer)), ASKED)
     assert str(error.value) == why
+
+
+@pytest.mark.parametrize(
+    ("second", "why"),
+    [
+        ({**GOOD, "kind": "X"}, "returned invalid converted object at index 1: invalid kind"),
+        ({**GOOD, "metadata": None}, "returned invalid metadata in object at index 1: missing metadata"),
+    ],
+)
+def test_invalid_object_among_several_is_named_by_its_index(second: Any, why: str) -> None:
+    review = {**ASKED, "request": {**ASKED["request"], "objects": [OBJECT, OBJECT]}}
+    with pytest.raises(ConversionFailed, match=why):
+        parse_response(response(GOOD, second), review)
 
 
 def test_review_has_an_empty_response_for_the_webhook_to_fill_in() -> None:
