@@ -119,15 +119,10 @@ def _masked(message: str) -> str:
 
 
 def _without_template_generation(obj: dict[str, Any]) -> dict[str, Any]:
-    """Return a DaemonSet's metadata without the listed differences of an annotation that is a field inside upstream."""
+    """Return a DaemonSet's metadata without the listed difference of an annotation that is a field inside upstream."""
     metadata = copy.deepcopy(obj["metadata"])
     if "spec" not in obj or "name" not in metadata:  # only metadata, or a bookmark
         _remove(metadata, "annotations", _GENERATION)
-    for entry in metadata.get("managedFields", ()):
-        for key in (f"f:{_GENERATION}", "."):
-            _remove(entry, "fieldsV1", "f:metadata", "f:annotations", key)
-    if managers := [entry for entry in metadata.pop("managedFields", ()) if "fieldsV1" in entry]:
-        metadata["managedFields"] = managers
     return metadata
 
 

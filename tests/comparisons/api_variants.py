@@ -152,12 +152,6 @@ def variants() -> dict[str, Kind]:
     return found
 
 
-def has_pruned_its_metadata(difference: Difference) -> bool:
-    """Return whether only upstream failed an apply, because it sent the webhook an object without metadata."""
-    message = r'(?m)^apply/message="failed to prune fields: .*missing metadata in converted object"$'
-    return bool(re.search(message, difference.real)) and not re.search(r"(?m)^apply 5", difference.ours)
-
-
 def has_taken_the_devices(step: Step, difference: Difference) -> bool:
     """Return whether two responses differ only in who owns a ResourceSlice's devices, after one of two listed writes:
     an update that omits them, or a write that spells a quantity in them otherwise than it is stored.

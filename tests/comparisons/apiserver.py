@@ -36,7 +36,6 @@ from tests.comparisons.api_variants import (
     RECONCILED,
     convert,
     has_owned_discarded_metadata,
-    has_pruned_its_metadata,
     has_taken_the_devices,
     may_store_again,
     plural_of,
@@ -138,7 +137,7 @@ class ApiComparison(Comparison):
                 if is_cut_short and plural_of(step["kind"]) == CUSTOM and restarts < _MAX_RESTARTS:
                     restarts += 1
                     continue
-                is_refused = has_lost_its_precondition(difference) or has_pruned_its_metadata(difference)
+                is_refused = has_lost_its_precondition(difference)
                 has_other_owner = has_taken_the_devices(step, difference) or has_owned_discarded_metadata(
                     step, difference
                 )
