@@ -8,6 +8,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.apiserver.registry.customresource import REMOVED_VERSIONS
 from tests.apiserver.upstream.facts import mask
 from tests.comparisons.api_wire import LARGE, LARGE_TEXT
 
@@ -38,6 +39,7 @@ class Transcript:
     def __init__(self, run: str, plural: str = "") -> None:
         self._run = run
         self._is_daemon_set = plural == "daemonsets"
+        self._is_crd = plural == "customresourcedefinitions"
         self._is_policy = plural == "validatingadmissionpolicies"
         self._is_autoscaler = plural.startswith("horizontalpodautoscalers")
         self._had_external_name = False
@@ -94,6 +96,11 @@ class Transcript:
             value.pop("f:internalTrafficPolicy", None)
         if self._is_daemon_set and isinstance(value.get("metadata"), dict):
             value["metadata"] = _without_template_generation(value)
+        if self._is_crd and REMOVED_VERSIONS in (value.get("annotations") or ()):  # a listed difference
+            value["annotations"] = dict(value["annotations"])
+            _remove(value, "annotations", REMOVED_VERSIONS)
+        if self._is_crd and path.endswith("f:annotations"):
+            value.pop(".", None)  # with that annotation, the map exists before a client's first one
         if self._is_autoscaler and path.endswith("metadata"):
             value.pop("generation", None)  # counted since v1.37
         if self._is_policy and isinstance(value.get("status"), dict):
