@@ -172,16 +172,24 @@ class Unifier:
             if not self._is_assignable(kind, previous):
                 return False
             kind = most_general(kind, previous)
-        if self._occurs(variable, kind):
+        if self._occurs(variable, kind, set()):
             return previous is not None
         self._undo.append((variable.name, self._bound.get(variable.name)))
         self._bound[variable.name] = kind
         return True
 
-    def _occurs(self, variable: CelType, kind: CelType) -> bool:
+    def _occurs(self, variable: CelType, kind: CelType, visited: set[str]) -> bool:
+        """Report whether ``kind`` contains the variable. Each other variable is followed only once: with ``A`` bound to
+        ``map(B, B)``, ``B`` to ``map(C, C)`` and so on, there are exponentially many paths.
+        """
         if not kind.is_variable:
-            return any(self._occurs(variable, part) for part in kind.parameters)
-        return kind == variable or (kind.name in self._bound and self._occurs(variable, self._bound[kind.name]))
+            return any(self._occurs(variable, part, visited) for part in kind.parameters)
+        if kind == variable:
+            return True
+        if kind.name in visited or kind.name not in self._bound:
+            return False
+        visited.add(kind.name)
+        return self._occurs(variable, self._bound[kind.name], visited)
 
 
 _FITS_ALL: Final = (DYN.name, ERROR.name)

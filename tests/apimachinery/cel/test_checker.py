@@ -98,3 +98,12 @@ def test_stored_expression_is_evaluated_unless_a_name_is_undeclared():
     assert value("self.count in ['auto', 3] && self.?count != 3", stored=True) is True
     with pytest.raises(CompileError, match="undeclared reference to 'other'"):
         program("other", stored=True)
+
+
+def test_type_that_doubles_through_variables_is_refused_without_being_expanded():
+    pairs = ", ".join(f"v{i} == {{v{i + 1}: v{i + 1}}}" for i in range(39))
+    expression = f"[{pairs}, v0 == v0].size() > 0"
+    for i in range(0, 40, 2):
+        expression = f"{{}}.all(v{i}, v{i + 1}, {expression})"
+    with pytest.raises(CompileError, match="a type that is nested too deeply"):
+        program(expression)
