@@ -1,7 +1,7 @@
 """Follows the cluster's tracing switch, and collects spans while it is on.
 
-Tracing is on while the store has a key below ``TRACING_SWITCHES``: ``settings``, which stays until it is switched off, or a
-session, which has a lease. Sessions let ``mk8s trace`` switch tracing on without anything to restore afterwards.
+Tracing is on while the store has a key below ``TRACING_SWITCHES``: ``settings``, which stays until it is switched off,
+or a session, which has a lease. Sessions let ``mk8s trace`` switch tracing on without anything to restore afterwards.
 
 Spans go into this server's buffer and to the OTLP exporter. They are also put under ``SPANS_KEY``, from where the
 other API servers' watches take them into their buffers.
