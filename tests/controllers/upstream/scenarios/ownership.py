@@ -242,10 +242,7 @@ async def custom_dependents(s):
     await s.settle("its dependents go with its definition", after=35)
 
 
-_NAMED = Difference("upstream does not name the object whose deletion was refused", '"Unknown"', '"protected"')
-
-
-@scenario("namespace", "Namespace", racy=[r"^Event"], differences=[_NAMED])
+@scenario("namespace", "Namespace", racy=[r"^Event"])
 async def namespace_with_protected_content(s):
     await s.create(config("protected", {"labels": {"protected": "$ns"}}))
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["DELETE"], "resources": ["configmaps"]}
