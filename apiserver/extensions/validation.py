@@ -150,19 +150,26 @@ def _validate_versions(spec: Object, versions: list[Object], old: Object | None)
             field_errors.append(required(f"spec.versions[{i}].schema.openAPIV3Schema"))
 
     old_versions = old["spec"]["versions"] if old is not None else []
+    old_by_name = {version["name"]: version for version in old_versions}
+    with_status = _with_status(versions)
+    gaining_status = with_status - _with_status(old_versions)
+    problem = _selectable_placement_problem(versions)
+    # stored by <= 0.7.0: a CRD may already have this problem
+    is_new_problem = problem and problem != _selectable_placement_problem(old_versions)
     for field, path, version in _version_fields(versions):
+        name = version.get("name", "")
         value = version.get(field)
         if not value:
             continue
         if field == "schema":
-            field_errors += _validate_schema(version, path, versions, old_versions)
+            field_errors += _validate_schema(
+                value, path, old_by_name.get(name), has_status=name in with_status, gains_status=name in gaining_status
+            )
         elif field == "subresources":
             field_errors += _validate_scale(value.get("scale"), f"{path}.scale")
         elif field == "selectableFields":
             schema = (version.get("schema") or {}).get("openAPIV3Schema") or {}
-            problem = _selectable_placement_problem(versions)
-            # stored by <= 0.7.0: a CRD may already have this problem
-            if problem and problem != _selectable_placement_problem(old_versions):
+            if is_new_problem:
                 field_errors.append(invalid_value(path, "", problem))
             else:
                 field_errors += _validate_selectable(value, schema, path)
@@ -173,25 +180,22 @@ def _validate_versions(spec: Object, versions: list[Object], old: Object | None)
 
 
 def _validate_schema(
-    version: Object, path: str, versions: list[Object], old_versions: list[Object]
+    schema: Object, path: str, old_version: Object | None, *, has_status: bool, gains_status: bool
 ) -> list[FieldError]:
     """Validate a version's schema. If it is unchanged, only check that it allows a new ``status`` subresource."""
-    root = version["schema"].get("openAPIV3Schema")
+    root = schema.get("openAPIV3Schema")
     if root is None:
         return []
     path = f"{path}.openAPIV3Schema"
-    has_status = _has_status(version, versions)
-    old = next((v for v in old_versions if v["name"] == version.get("name")), None)
-    if old is None or not jsonvalue.equal(old.get("schema"), version["schema"]):
+    if old_version is None or not jsonvalue.equal(old_version.get("schema"), schema):
         return schemas.check(root, path, has_status=has_status)
-    return schemas.validate_root_with_status(root, path) if has_status and not _has_status(old, old_versions) else []
+    return schemas.validate_root_with_status(root, path) if gains_status else []
 
 
-def _has_status(version: Object, versions: list[Object]) -> bool:
-    """Return whether a version's schema is used with the ``status`` subresource; a shared one, by any version."""
-    if "status" in (version.get("subresources") or {}):
-        return True
-    return any("status" in (v.get("subresources") or {}) for v in versions) and _is_shared(versions, "schema")
+def _with_status(versions: list[Object]) -> set[str]:
+    """Return the names of the versions whose schema is used with the ``status`` subresource, also by sharing it."""
+    own = {version.get("name", "") for version in versions if "status" in (version.get("subresources") or {})}
+    return {version.get("name", "") for version in versions} if own and _is_shared(versions, "schema") else own
 
 
 def _validate_deprecation(version: Object, path: str) -> list[FieldError]:

@@ -47,7 +47,7 @@ def main(root: str, venv: str, extra: str) -> int:
 
 
 def run_uv(root: str, venv: str, *arguments: str) -> int:
-    """Run uv with pip's settings, and return its exit code. ``./mk8s`` calls this to get a Python that is new enough."""
+    """Run uv with pip's settings, and return its exit code. ``./mk8s`` calls this to get a newer Python."""
     try:
         return subprocess.call([find_uv(Path(root), Path(venv), Index(Path(venv))), *arguments])
     except KeyboardInterrupt:

@@ -22,7 +22,7 @@ _STRICT_ARP = {"conf/all/arp_ignore": "1", "conf/all/arp_announce": "2"}
 def sysctls(kernel_release: str, *, strict_arp: bool) -> dict[str, str]:
     """Return the settings that IPVS needs, by their paths below ``net/ipv4``."""
     settings = _SYSCTLS | (_STRICT_ARP if strict_arp else {})
-    if tuple(map(int, re.findall(r"\d+", kernel_release)[:2])) < (5, 9):
+    if tuple(map(int, re.split(r"\D", kernel_release)[:2])) < (5, 9):
         settings["vs/conn_reuse_mode"] = "0"  # or a connection that reuses a source port loses its first SYN
     return settings
 

@@ -12,10 +12,8 @@ from minik8s.util.preemption import checkpoint
 
 #: The extensions whose syntax and macros Kubernetes enables.
 _EXTENSIONS: Final = ("optional", "two-var-comprehensions", "lists")
-#: A string literal, a comment, or the backtick that starts a quoted identifier. Kubernetes does not enable those.
-_QUOTING: Final = re.compile(
-    r"""[rR]('{3}|"{3}|'|").*?\1|('{3}|"{3}|'|")(?:\\.|[^\\])*?\2|//[^\n]*|(?P<backtick>`)""", re.DOTALL
-)
+#: A string literal, a comment, or one other character.
+_PIECE = re.compile(r"""[rR]('{3}|"{3}|'|").*?\1|('{3}|"{3}|'|")(?:\\.|[^\\])*?\2|//[^\n]*|.""", re.DOTALL).match
 _TOO_DEEP: Final = re.compile(r"^.*(Exceeded max recursion depth|Expression recursion limit exceeded)").match
 
 
@@ -36,8 +34,15 @@ def parse(expression: str, *, bindings: bool = False) -> Node:
 
 def refuse_quoted_identifiers(expression: str) -> None:
     """Raise CompileError if an expression, which must parse, has a field name in backticks."""
-    matches = _QUOTING.finditer(expression) if "`" in expression else ()
-    if issues := [Issue(match.start(), "unsupported syntax: '`'") for match in matches if match["backtick"]][::2]:
+    if "`" not in expression:
+        return
+    backticks = []
+    position = 0
+    while piece := _PIECE(expression, position):
+        if piece[0] == "`":
+            backticks.append(position)
+        position = piece.end()
+    if issues := [Issue(opening, "unsupported syntax: '`'") for opening in backticks[::2]]:
         raise CompileError(format_issues(expression, issues))
 
 

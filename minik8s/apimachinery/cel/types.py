@@ -1,6 +1,5 @@
 """CEL's static types, and the rules by which the type checker unifies them. Upstream: cel-go's ``checker/types.go``."""
 
-import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -74,7 +73,7 @@ def object_type(name: str, fields: Mapping[str, CelType]) -> CelType:
 @lru_cache(256)
 def parse_type(text: str) -> CelType:
     """Parse a type as signatures write it, such as ``map<string,list<A>>``. A capital letter is a type variable."""
-    return _read_type(re.findall(r"[\w.]+|[<>]", text)[::-1])
+    return _read_type(text.replace("<", " < ").replace(">", " > ").replace(",", " ").split()[::-1])
 
 
 def _read_type(tokens: list[str]) -> CelType:

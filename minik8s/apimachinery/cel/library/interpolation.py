@@ -15,7 +15,7 @@ interpolation = Library()
 
 _DEFAULT_PRECISION: Final = 6
 _MAX_PRECISION: Final = 999
-_PIECES: Final = re.compile(r"(?P<text>[^%]+)|%(?P<percent>%)|%(?:\.(?P<precision>[0-9]*))?(?P<verb>.?)", re.DOTALL)
+_PIECE = re.compile(r"(?P<text>[^%]+)|%(?P<percent>%)|%(?:\.(?P<precision>[0-9]*))?(?P<verb>.?)", re.DOTALL).match
 _SPECIAL_DOUBLES: Final = ("NaN", "Infinity", "-Infinity")
 _SUPERSCRIPTS: Final = str.maketrans("0123456789-", "⁰¹²³⁴⁵⁶⁷⁸⁹⁻", "+")
 _TIMES_TEN: Final = "\u00d710"
@@ -51,7 +51,9 @@ class Clause(NamedTuple):
 def clauses(pattern: str, count: int) -> Iterator[str | Clause]:
     """Yield the plain texts and the clauses of a format string with ``count`` arguments. Raises Failure."""
     used = 0
-    for piece in _PIECES.finditer(pattern):
+    position = 0
+    while piece := _PIECE(pattern, position):
+        position = piece.end()
         if piece["verb"] is None:
             yield piece["text"] or "%"
             continue

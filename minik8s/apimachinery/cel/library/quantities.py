@@ -15,7 +15,7 @@ _NANO = -9
 _MAX_DECIMAL_DIGITS = 18
 _MAX_BINARY_DIGITS = 14
 _BINARY_PREFIXES = "KMGTPE"
-_DIGITS = re.compile(r"[+-]?0*(\d*)\.?(\d*)(.?)").match
+_DIGITS = re.compile(r"[+-]?(\d*)(\.\d*|)(.?)").match
 
 
 def parse_quantity(text: str) -> Quantity:
@@ -26,11 +26,12 @@ def parse_quantity(text: str) -> Quantity:
     amount = quantity.parse(text)
     match = _DIGITS(text)
     assert match, "every part is optional"
-    digits = len(match[1]) or 1
+    digits = len(match[1].lstrip("0")) or 1
+    fraction = match[2][1:]
     if text.endswith("i"):
-        is_short = not match[2] and digits + 3 * (_BINARY_PREFIXES.index(match[3]) + 1) <= _MAX_BINARY_DIGITS
+        is_short = not fraction and digits + 3 * (_BINARY_PREFIXES.index(match[3]) + 1) <= _MAX_BINARY_DIGITS
     else:
-        is_short = digits + len(match[2]) <= _MAX_DECIMAL_DIGITS
+        is_short = digits + len(fraction) <= _MAX_DECIMAL_DIGITS
     return amount if is_short else Quantity(amount.unscaled * 10 ** (amount.scale - _NANO), _NANO, amount.format)
 
 
