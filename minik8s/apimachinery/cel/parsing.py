@@ -12,8 +12,9 @@ from minik8s.util.preemption import checkpoint
 
 #: The extensions whose syntax and macros Kubernetes enables.
 _EXTENSIONS: Final = ("optional", "two-var-comprehensions", "lists")
+_LITERALS: Final = "|".join(rf"[rR]{q}.*?{q}|{q}(?:\\.|[^\\])*?{q}" for q in ("'''", '"""', "'", '"'))
 #: A string literal, a comment, or one other character.
-_PIECE = re.compile(r"""[rR]('{3}|"{3}|'|").*?\1|('{3}|"{3}|'|")(?:\\.|[^\\])*?\2|//[^\n]*|.""", re.DOTALL).match
+_PIECE = re.compile(rf"{_LITERALS}|//[^\n]*|.", re.DOTALL).match
 _TOO_DEEP: Final = re.compile(r"^.*(Exceeded max recursion depth|Expression recursion limit exceeded)").match
 
 
