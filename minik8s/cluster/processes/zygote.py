@@ -65,6 +65,7 @@ _COMMON_MODULES = (
 #: Modules that both the API server and its clients import.
 _API_MODULES = (
     "uvicorn.lifespan.off",
+    "prometheus_client",
     "minik8s.net.x509.reading",  # cryptography: the API server and each kubelet verify client certificates
     "minik8s.apimachinery.resources",
     "minik8s.apimachinery.errors",
@@ -78,7 +79,6 @@ _API_MODULES = (
 #: Modules that at least two of the remaining components import.
 _CLIENT_MODULES = (
     "minik8s.componentbase.health",
-    "prometheus_client",
     "minik8s.kubeclient.transport.http2",
     "minik8s.kubeclient.informer",
     "minik8s.kubeclient.controller",
