@@ -71,7 +71,8 @@ def _python_layer(wheels):
         )
 
     with tarfile.open(fileobj=layer, mode="w", dereference=True) as archive:
-        files = {path: path for path in (python, stdlib, *sorted(set(re.findall(r"(/\S+) \(0x", needed))))}
+        libraries = {os.path.normpath(path) for path in re.findall(r"(/\S+) \(0x", needed)}
+        files = {path: path for path in (python, stdlib, *sorted(libraries))}
         files |= {shutil.which("busybox"): "bin/sh", wheels: "wheels"}
         files[metadata.distribution("pip").locate_file("pip")] = "opt/pip"
         for source, name in files.items():

@@ -24,7 +24,11 @@ def download_in(clone: Composed, container: str, script: str) -> None:
         write = ("docker", f"--host={clone.engine.host}", "exec", "--interactive", container, "tee", target)
         run(*write, stdin=Path(source).read_text())
     variables = [f"{name}={value}" for name, value in os.environ.items() if name.lower().endswith("_proxy")]
-    variables += ["SSL_CERT_FILE=/tmp/certificates", "PIP_CERT=/tmp/certificates", "PATH=/usr/sbin:/usr/bin"]
+    variables += [
+        "SSL_CERT_FILE=/tmp/certificates",
+        "PIP_CERT=/tmp/certificates",
+        "PATH=/usr/local/bin:/usr/sbin:/usr/bin",
+    ]
     pid = clone.run("docker", "inspect", "--format={{.State.Pid}}", container).strip()
     clone.engine.run_outside_its_network(
         "nsenter", f"--target={pid}", "--mount", "--pid", "env", "-i", *variables, "sh", "-ec", script
