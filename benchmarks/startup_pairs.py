@@ -21,6 +21,7 @@ from benchmarks import tables
 from benchmarks.startup import ROOT, processes
 from minik8s.cluster.processes.health import memory
 from minik8s.cluster.state.home import Home
+from minik8s.util.host.system import TICKS
 
 _NAME = "pairs"
 _MEMORY_PAIRS = 3
@@ -33,7 +34,7 @@ _COLUMNS = {_UP: "`mk8s up`", _KIND: "`mk8s kind create cluster`"}
 
 def busy_seconds() -> float:
     user, nice, system, _, _, hard, soft = map(int, Path("/proc/stat").read_text().split()[1:8])
-    return (user + nice + system + hard + soft) / system.TICKS
+    return (user + nice + system + hard + soft) / TICKS
 
 
 def _pids() -> set[int]:
