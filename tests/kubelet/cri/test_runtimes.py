@@ -131,7 +131,8 @@ async def test_exec_supports_streams_exit_codes_timeouts_and_tty(node: AnyNode) 
     assert await session.wait() == 0
     terminal = await node.runtime.exec(container, ["sh"], stdin=True, tty=True)
     await terminal.resize(132, 43)
-    await terminal.write_stdin(b"stty size; exit 9\n")
+    # The size travels on another stream than the input, and may arrive later.
+    await terminal.write_stdin(b"until stty size | grep '43 *132'; do sleep 0.1; done; exit 9\n")
     assert b"43 132" in (await collect(terminal))[1]
     assert await terminal.wait() == 9
 
