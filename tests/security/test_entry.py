@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import sys
 from pathlib import Path
 
 import pytest
@@ -29,7 +30,9 @@ except OSError as e:
 
 async def test_container_cannot_overwrite_the_host_interpreter_via_proc_self_exe(node: Node) -> None:
     sandbox = await node.sandbox()
-    said = await node.output(sandbox, "", command=["/proc/self/exe", "-c", CHANGE_EXE])
+    library = Mount("/python", os.path.realpath(sys.base_prefix), readonly=True)  # it need not be below /usr
+    command = ["/proc/self/exe", "-S", "-c", CHANGE_EXE]
+    said = await node.output(sandbox, "", command=command, mounts=[library], envs=[("PYTHONHOME", "/python")])
     assert said == "Read-only file system"
 
 
