@@ -71,6 +71,20 @@ async def run(binary: str, cluster: ClusterProcesses, line: str, stdin: str = ""
     return Result(process.returncode or 0, out.decode(), err.decode())
 
 
+async def run_settled(
+    binary: str, cluster: ClusterProcesses, line: str, stdin: str = "", folder: Path | None = None
+) -> Result:
+    """Like ``run``, but after a change of membership, wait until the cluster can take the next one.
+
+    etcd 3.5 answers before its Raft has marked the change as applied, and silently drops another until then. A later
+    entry is applied only after that, and deleting a missing key is an entry that leaves the revision as it is.
+    """
+    result = await run(binary, cluster, line, stdin, folder)
+    if re.match("member (add|promote|remove|update)", line):
+        await run(binary, cluster, "del no-such-key")
+    return result
+
+
 class Session:
     """A long-running etcdctl process with line-based input and output."""
 

@@ -265,7 +265,7 @@ async def test_a_member_is_added_promoted_moved_and_removed(tmp_path: Path) -> N
         said: list[str] = []
 
         async def run(line: str) -> etcdctl.Result:
-            answer = await etcdctl.run(ctl, store, line)
+            answer = await etcdctl.run_settled(ctl, store, line)
             said.append(etcdctl.masked(str(answer)))
             return answer
 
@@ -273,7 +273,7 @@ async def test_a_member_is_added_promoted_moved_and_removed(tmp_path: Path) -> N
             """Repeat a command that is refused until the cluster is ready for it."""
 
             async def works() -> bool:
-                return (await etcdctl.run(ctl, store, line)).code == 0
+                return (await etcdctl.run_settled(ctl, store, line)).code == 0
 
             await eventually_async(works, line)
 

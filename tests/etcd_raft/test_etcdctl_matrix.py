@@ -319,7 +319,7 @@ class Pair:
             self.stores.append((ClusterProcesses(place, 1, flags, binary), place))
 
     async def run(self, binary: str, line: str, stdin: str) -> list[etcdctl.Result]:
-        return await asyncio.gather(*(etcdctl.run(binary, store, line, stdin, at) for store, at in self.stores))
+        return await asyncio.gather(*(etcdctl.run_settled(binary, store, line, stdin, at) for store, at in self.stores))
 
 
 @pytest.fixture(scope="module")

@@ -20,6 +20,8 @@ def b64(text: str) -> str:
 
 
 A, B, VALUE = b64("a"), b64("b"), b64("value")
+# etcd may drop a change of membership that directly follows another (see etcdctl.run_settled).
+SETTLE = ("kv/deleterange", f'{{"key":"{b64("no-such-key")}"}}')
 # Path, and the body as it is sent. In this order, to both: revisions are equal.
 REQUESTS: list[tuple[str, str]] = [
     ("kv/put", f'{{"key":"{A}","value":"{VALUE}"}}'),
@@ -85,7 +87,9 @@ REQUESTS: list[tuple[str, str]] = [
     ("cluster/member/list", "{}"),
     ("cluster/member/list", '{"linearizable":true}'),
     ("cluster/member/remove", '{"ID":"12"}'),
+    SETTLE,
     ("cluster/member/promote", '{"ID":"12"}'),
+    SETTLE,
     ("cluster/member/update", '{"ID":"12","peerURLs":["http://127.0.0.1:1"]}'),
     ("maintenance/status", "{}"),
     ("maintenance/alarm", '{"action":"GET"}'),
