@@ -1,4 +1,4 @@
-"""The system calls that Python's ``posix`` module lacks (before 3.12 also unshare and setns), by ctypes.
+"""The system calls that Python's ``posix`` module lacks, or whose errors there do not name the call, by ctypes.
 
 conda's and uv's builds target old kernel headers and C libraries, so pidfds, memfds and close_range are here too.
 
