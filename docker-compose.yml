@@ -9,6 +9,8 @@
 #
 # Without replicas: docker compose -f docker-compose.yml -f small.yml up
 #
+# With a registry at localhost:5111, put COMPOSE_PROFILES=registry and MK8S_REGISTRY_PORT=5111 into .env.
+#
 # Each component mounts a volume with only its own keys at /pki. The CA keys stay in the volume of the service pki, which exits
 # after writing them; the controller managers get the one they sign with. This isolates the components from each other, but not
 # the kubelets, admin and cloud: access to the host's Docker engine is root on the host.
@@ -17,7 +19,7 @@
 # containers are stopped gracefully and removed, their volumes and the store are kept. `down` does the same, and with --volumes removes the data too.
 #
 # Optional variables: MK8S_IMAGE, MK8S_BASE (the base image), MK8S_API_PORT, MK8S_HTTP_PORT, MK8S_HTTPS_PORT,
-# MK8S_DASHBOARD_PORT, MK8S_TRUSTED_PROXIES, MK8S_DOCKER_SOCKET (for rootless Docker), MK8S_SUBNET_PREFIX (the first three numbers of the containers' addresses;
+# MK8S_DASHBOARD_PORT, MK8S_TRUSTED_PROXIES, MK8S_REGISTRY_IMAGE, MK8S_DOCKER_SOCKET (for rootless Docker), MK8S_SUBNET_PREFIX (the first three numbers of the containers' addresses;
 # set it if Docker says "Pool overlaps") and MK8S_SERVICE_CIDR (the Services' range, a /12 to /24; DNS has its tenth address).
 # "Pool overlaps" also follows a renaming of this directory: then set COMPOSE_PROJECT_NAME to its old name in .env instead.
 # Pods get addresses in 10.244.0.0/16.
@@ -148,6 +150,7 @@ services:
       NODES: node-1,node-2
       SERVICE_CIDR: *services
       CONTAINER_CIDR: ${MK8S_SUBNET_PREFIX:-10.98.0}.0/24
+      REGISTRY_PORT: &registry-port ${MK8S_REGISTRY_PORT:-}
       MK8S_CLONE: /project
       # Not in the tmpfs, so that it outlives a restart.
       MK8S_HOME: /var/lib/mk8s-admin
@@ -293,7 +296,7 @@ services:
       --tls-cert-file=/pki/kubelet-server.crt --tls-private-key-file=/pki/kubelet-server.key
       --client-ca-file=/pki/ca.crt'
     # mk8s.local/host gives pods the node's own programs, which here means this image.
-    environment: {NODE: node-1, ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.31", SERVICE_CIDR: *services, MK8S_HOST_IMAGE: &host-image "${MK8S_IMAGE:-mk8s.local/minik8s}"}
+    environment: {NODE: node-1, ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.31", SERVICE_CIDR: *services, REGISTRY_PORT: *registry-port, MK8S_HOST_IMAGE: &host-image "${MK8S_IMAGE:-mk8s.local/minik8s}"}
     volumes: ["pki-node-1:/pki:ro", *engine, *pods]
     networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.31"}}
 
@@ -311,7 +314,7 @@ services:
   node-2:
     <<: *kubelet
     command: *kubelet-command
-    environment: {NODE: node-2, ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.32", SERVICE_CIDR: *services, MK8S_HOST_IMAGE: *host-image}
+    environment: {NODE: node-2, ADDRESS: "${MK8S_SUBNET_PREFIX:-10.98.0}.32", SERVICE_CIDR: *services, REGISTRY_PORT: *registry-port, MK8S_HOST_IMAGE: *host-image}
     volumes: ["pki-node-2:/pki:ro", *engine, *pods]
     networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.32"}}
 
@@ -352,6 +355,17 @@ services:
     volumes: ["pki-cloud:/pki:ro", *engine]
     networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.40"}}
 
+  # CNCF Distribution. The kubelets relay to it from localhost on each node and in each pod.
+  registry:
+    profiles: [registry]
+    image: ${MK8S_REGISTRY_IMAGE:-registry:3}
+    restart: unless-stopped
+    cap_drop: [ALL]
+    environment: {REGISTRY_STORAGE_DELETE_ENABLED: "true", REGISTRY_LOG_LEVEL: warn, OTEL_TRACES_EXPORTER: none}
+    ports: ["127.0.0.1:${MK8S_REGISTRY_PORT:-5111}:5000"]
+    volumes: ["registry:/var/lib/registry"]
+    networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.42"}}
+
 networks:
   cluster:
     ipam:
@@ -377,6 +391,7 @@ volumes:
   pki-cloud:
   pki-admin:
   pods:
+  registry:
   apiserver-0:
   apiserver-1:
   etcd-0:

@@ -37,6 +37,7 @@ from minik8s.kubelet.manifests.mirrors import MirrorPodController
 from minik8s.kubelet.manifests.staticpods import StaticPods
 from minik8s.kubelet.network import cnifiles
 from minik8s.kubelet.network.balancers import LoopbackBalancers, SandboxNetworks
+from minik8s.kubelet.network.localregistry import LocalRegistry
 from minik8s.kubelet.network.syncer import RouteSyncer
 from minik8s.kubelet.node import machine, status
 from minik8s.kubelet.node.lease import NodeLease
@@ -228,11 +229,24 @@ class Kubelet:
         self._routes = self._new_route_syncer()
         self._policy_wait = managers.policy_wait(options, self.events.event)
         self._balancers = self._new_loopback_balancers()
+        self._registry = self._new_local_registry()
 
     def _new_loopback_balancers(self) -> LoopbackBalancers | None:
-        if has_root() or not isinstance(self.runtime, SandboxNetworks) or not netns.can_configure():
+        is_rootless = not (has_root() or containerized.is_enabled())
+        if not is_rootless or not isinstance(self.runtime, SandboxNetworks) or not netns.can_configure():
             return None
         return LoopbackBalancers(self.runtime, self.services)
+
+    def _new_local_registry(self) -> LocalRegistry | None:
+        name = self.options.local_registry
+        server = self.options.local_registry_server
+        if not (name and server and isinstance(self.runtime, SandboxNetworks)):
+            return None
+        return LocalRegistry(self.runtime, self.pods, name, server, self.options.node_ips[0])
+
+    async def _prepare_sandbox(self, sandbox: str) -> None:
+        for addition in filter(None, (self._balancers, self._registry)):
+            await addition.add(sandbox)
 
     def _new_route_syncer(self) -> RouteSyncer | None:
         if self.options.disable_default_cni or not netns.can_configure():
@@ -262,9 +276,8 @@ class Kubelet:
             runtime, cache, layout, images, configs, hooks, stopper, record_event, self._device_plugins.attach
         )
         classes = RuntimeClasses(self.client)
-        prepare_sandbox = self._balancers.add if self._balancers else None
         runner = KubeRuntimeManager(
-            runtime, cache, settings, self.results, classes, starter, stopper, record_event, prepare_sandbox
+            runtime, cache, settings, self.results, classes, starter, stopper, record_event, self._prepare_sandbox
         )
         prerequisites = Prerequisites(
             self.references, self.volumes, self.devices, self.node_state.get_network_error, record_event
@@ -374,6 +387,8 @@ class Kubelet:
             background.append(self._routes.run())
         if self._balancers is not None:
             background.append(self._balancers.run())
+        if self._registry is not None:
+            background.append(self._registry.run())
         await first_failure(*background, self._register_and_run(dispatcher, housekeeping))
 
     async def _register_and_run(self, dispatcher: PodDispatcher, housekeeping: Housekeeping) -> None:

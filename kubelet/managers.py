@@ -20,6 +20,7 @@ from minik8s.kubelet.images import pullrecords
 from minik8s.kubelet.images.gc import ImageGCManager
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.network.localregistry import hosts_entry
 from minik8s.kubelet.node import machine, status
 from minik8s.kubelet.node.machine import MachineInfo
 from minik8s.kubelet.node.podcidr import PodCidrFollower
@@ -103,6 +104,7 @@ def node_settings(
         ips=options.node_ips,
         layout=layout,
         dns=ClusterDns(tuple(options.cluster_dns), options.cluster_domain, resolv_conf),
+        extra_hosts=hosts_entry(options.local_registry, options.node_ips),
         memory_capacity=info.memory,
         allocatable=status.allocatable(info, options.max_pods),
         pids_limit=max(options.pod_max_pids, 0),

@@ -15,6 +15,7 @@ from minik8s.componentbase.flags import flag, parse, parts, period, several
 from minik8s.componentbase.options import Connecting, Logging, TlsOptions, outgoing_address
 from minik8s.componentbase.upstream import fields
 from minik8s.kubelet.cm.cpus import cpuset
+from minik8s.kubelet.network.localregistry import Address, read_address
 from minik8s.kubelet.sysctls import Allowlist
 from minik8s.kubelet.thresholds import SIGNALS, Threshold
 from minik8s.kubelet.volumes.hostpath import NodeMount
@@ -190,6 +191,12 @@ class Options(Connecting, TlsOptions, Logging):
     machine_registries: tuple[str, ...] = several(
         "", "registries, such as localhost:5000, to reach from the machine's network instead of the node's"
     )
+    local_registry: Address | None = flag(
+        "",
+        "name at which the node and its pods reach the cluster's registry, such as localhost:5111",
+        read=read_address,
+    )
+    local_registry_server: Address | None = flag("", "address at which that registry listens", read=read_address)
     pod_cidr: str = flag("", "CIDR of this node's pods; defaults to the Node's podCIDR")
     cluster_cidr: str = flag("", "CIDR of all pods; traffic that leaves it is masqueraded")
     cni_conf_dir: str = flag("", "directory of CNI configurations; empty selects the built-in pod network")

@@ -14,6 +14,7 @@ from minik8s.apimachinery.release import VERSION
 from minik8s.cli.flags import Options
 from minik8s.cli.kind import commands
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host import distribution
 from minik8s.cluster.operations.lifecycle import releases
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import root
@@ -40,17 +41,13 @@ def run(_: Options) -> list[str]:
         _install_kubectl(inputs["kubectl_version"] or VERSION)
     if inputs["install_only"] not in ("", "false"):
         return []
-    registry = start_registry(inputs) if inputs["registry"] == "true" else ""
+    registry = prepare_registry(inputs) if inputs["registry"] == "true" else ""
     options = commands.CreateClusterOptions()
     options.name = inputs["cluster_name"] or "chart-testing"
     options.image = inputs["node_image"]
     options.config = inputs["config"]
     options.kubeconfig = inputs["kubeconfig"]
     commands.create_cluster(options, registry)
-    if registry:  # KEP-1755
-        create = [*commands.MK8S, "create", "configmap", "local-registry-hosting", "--namespace=kube-public"]
-        data = f'--from-literal=localRegistryHosting.v1=host: "{registry}"\n'
-        _run(*create, data, f"--kubeconfig={commands.selected_home(options).own_kubeconfig}")
     return []
 
 
@@ -90,16 +87,15 @@ def _install_kubectl(version: str) -> None:
     _append("GITHUB_PATH", str(releases.download(version, ["kubectl"], Progress())))
 
 
-def start_registry(inputs: dict[str, str]) -> str:
-    """Run a registry in Docker, and return the address by which this machine and the kubelets know it."""
+def prepare_registry(inputs: dict[str, str]) -> str:
+    """Give this machine the program and the name of the cluster's registry, and return its address."""
     name = inputs["registry_name"]
     port = inputs["registry_port"]
     address = f"{name}:{port}"
     if not re.fullmatch(r"\w[\w.-]*:\d+", address):
         raise ClusterError(f"registry_name and registry_port give {address!r}, which is no host and port")
-    flags = [f"--name={name}", f"--publish=127.0.0.1:{port}:{port}", f"--env=REGISTRY_HTTP_ADDR=0.0.0.0:{port}"]
-    flags.append(f"--env=REGISTRY_STORAGE_DELETE_ENABLED={inputs['registry_enable_delete']}")
-    _run("docker", "run", "--detach", *flags, "--", inputs["registry_image"])
+    if shutil.which("docker") or not distribution.find():
+        _copy_registry_program(inputs["registry_image"])
     _as_root("tee", "-a", "/etc/hosts", stdin=f"127.0.0.1 {name}\n")
     hosts = Path.home() / ".config/docker/certs.d" / address / "hosts.toml"
     if not hosts.exists():
@@ -107,6 +103,19 @@ def start_registry(inputs: dict[str, str]) -> str:
         hosts.write_text(f'server = "http://127.0.0.1:{port}"\n')
     _append("GITHUB_OUTPUT", f"LOCAL_REGISTRY={address}")
     return address
+
+
+def _copy_registry_program(image: str) -> None:
+    """Put the program of Distribution's image, which is statically linked, first on the PATH."""
+    directory = root() / ".kind" / "registry"
+    directory.mkdir(parents=True, exist_ok=True)
+    container = f"mk8s-registry-{os.getpid()}"
+    _run("docker", "create", f"--name={container}", "--", image)
+    try:
+        _run("docker", "cp", "--follow-link", f"{container}:/bin/registry", str(directory / "docker-registry"))
+    finally:
+        _run("docker", "rm", "--volumes", container)
+    os.environ["PATH"] = f"{directory}{os.pathsep}{os.environ['PATH']}"
 
 
 def _append(variable: str, line: str) -> None:

@@ -107,6 +107,10 @@ class ClusterFlags(Options):
     api_port: int | None = flags.optional(
         flags.read_integer, "port of the API server (default: 6443 if free)", placeholder="PORT"
     )
+    registry: bool | None = flags.negatable("run a registry that has one name on this machine, on nodes and in pods")
+    registry_port: int | None = flags.optional(
+        flags.read_integer, "port of that registry (default: 5111 if free)", placeholder="PORT"
+    )
     filename: list[str] = flags.string_array(
         "apply this manifest once the cluster is ready", placeholder="MANIFEST", short="f"
     )

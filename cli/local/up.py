@@ -92,6 +92,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
         kubernetes_version=options.kubernetes_version,
         subnet=options.subnet,
         service_cidr=options.service_cidr,
+        registry_port=options.registry_port,
         dry_run=options.dry_run,
     )
 
@@ -108,6 +109,7 @@ def _up(options: UpFlags) -> int:
             _note_changed_environment(home, progress)
         shape = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
         is_unchanged = all(value is None for value in shape) and not options.listen and not up_config.upstream(options)
+        is_unchanged &= options.registry is None and options.registry_port is None
         booting.prepare(home, progress, options.timeout or None, is_unchanged=is_unchanged, dry_run=options.dry_run)
     if joined_node.has_joined(Home(options.name)) and not up_config.changes_cluster_settings(options):
         return joined_node.up(options, progress)

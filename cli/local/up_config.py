@@ -41,10 +41,12 @@ def read(options: ClusterFlags) -> ClusterConfigFile | None:
 
 
 def settings(options: ClusterFlags) -> ClusterConfig:
-    """Return the settings that ``--listen`` and ``--publish-services`` give."""
+    """Return the settings that ``--listen``, ``--publish-services`` and ``--registry`` give."""
     config = ClusterConfig()
     if options.listen:
         config.hosts = listen.names(list(options.listen))
+    if options.registry is not None:
+        config.registry = options.registry
     if (is_published := options.publish_services) is not None:
         config.publish_services = is_published
     if is_published:
@@ -67,7 +69,9 @@ def upstream(options: ClusterFlags) -> dict[str, str]:
 
 
 def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
-    """Once the cluster is up, print the kubeconfig for remote access and install the boot unit, if requested."""
+    """Once the cluster is up, say how to reach it and its registry, and install the boot unit, if requested."""
+    if address := result.spec.registry_address:
+        progress.done(f"the registry answers at {address}")
     if result.spec.config.hosts:
         progress.done(f"other machines reach it with {remote_access.kubeconfig(result.home, result.spec)}")
     if options.boot and isinstance(result.spec.layout, Compose):

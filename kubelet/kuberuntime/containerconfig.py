@@ -39,6 +39,7 @@ class NodeSettings:
     ips: list[str]
     layout: Layout
     dns: ClusterDns = field(default_factory=ClusterDns)
+    extra_hosts: str = ""  # lines for the /etc/hosts of each pod that has its own network
     memory_capacity: int = 1
     allocatable: dict[str, str] = field(default_factory=dict)
     pids_limit: int = 0  # per pod; 0 means unlimited

@@ -251,7 +251,8 @@ class KubeRuntimeManager:
         if spec.is_host_network(pod):
             dns.write_hosts(path, _host_network_hosts_file(pod))
         else:
-            dns.write_hosts(path, dns.hosts_file(pod, self._cache.ips(uid), self._node.dns.domain))
+            text = dns.hosts_file(pod, self._cache.ips(uid), self._node.dns.domain)
+            dns.write_hosts(path, text + self._node.extra_hosts)
 
     # --- termination
 

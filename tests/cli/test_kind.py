@@ -164,11 +164,12 @@ def test_action_prepares_a_stock_runner_and_its_registry(tmp_path, monkeypatch):
         patch.setattr(action, "_POLICY_NAMESPACE", tmp_path / "minik8s")
         patch.setattr(action, "_run", lambda *command, stdin="": ran.append(" ".join(command)))
         action.prepare_machine()
-        action.start_registry(INPUTS)
+        action.prepare_registry(INPUTS)
     assert ran[1].endswith(" uidmap iptables")
     assert ran[2] == "sudo -n sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
     assert ran[3] == f"sudo -n mkdir {tmp_path}/minik8s"
-    assert "--publish=127.0.0.1:5000:5000" in ran[4]
+    assert ran[4].endswith("-- registry:2")
+    assert ran[5].startswith("docker cp --follow-link mk8s-registry-")
     assert Path("GITHUB_OUTPUT").read_text() == "LOCAL_REGISTRY=kind-registry:5000\n"
 
 

@@ -1,6 +1,7 @@
 """Implements the CRI runtime service on a Docker engine. All persistent state is in the containers' labels."""
 
 import asyncio
+import contextlib
 import logging
 import os
 from collections.abc import AsyncIterator
@@ -365,6 +366,13 @@ class DockerRuntime:
             return (await self.container_status(container_id)).exit_code
 
         return await sessions.attach(self._engine, container_id, wait, stdin=stdin)
+
+    @contextlib.asynccontextmanager
+    async def sandbox_network(self, pod_sandbox_id: str) -> AsyncIterator[str]:
+        """Provide a path of a running sandbox's network namespace."""
+        if not (pid := await self.container_pid(pod_sandbox_id)):
+            raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not running")
+        yield f"/proc/{pid}/ns/net"
 
     async def port_forward(self, pod_sandbox_id: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         details = await self._engine.inspect(pod_sandbox_id)

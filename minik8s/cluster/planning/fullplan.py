@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from minik8s.cluster.planning import addons, apibalancer, federation, joined
+from minik8s.cluster.planning import addons, apibalancer, federation, joined, localregistry
 from minik8s.cluster.planning.configured import configured_plan
 from minik8s.cluster.planning.parts import API, REST, Identity, Plan, Process
 from minik8s.cluster.planning.plan import flags_of
@@ -35,6 +35,7 @@ def full_plan(spec: Spec, home: Home) -> Plan:
         case _:
             cluster_plan = _with_gateway(_process_plan(spec, home), spec, home)
     federation.add_to_plan(cluster_plan, spec, home)
+    localregistry.add_to_plan(cluster_plan, spec, home)
     apibalancer.add_to_plan(cluster_plan, spec, home)
     return cluster_plan
 

@@ -43,3 +43,4 @@ class UpOptions:
     system_pods: str = "none"
     service_cidr: str | None = None
     dry_run: bool = False
+    registry_port: int | None = None

@@ -94,4 +94,5 @@ STANDARD_READYZ = {
     "proxy": "http://127.0.0.1:10256/readyz",
     "ingress": "http://127.0.0.1:10254/readyz",
     "cloud": "http://127.0.0.1:10258/readyz",
+    "registry": "http://127.0.0.1:5000/v2/",
 }

@@ -179,7 +179,7 @@ def _run(
 
 def _enter_node_network(process: Process) -> None:
     namespace = f"/run/netns/{process.namespace}"
-    pulls_from_machine = any(flag.startswith("--machine-registries=") for flag in process.flags)
+    pulls_from_machine = any(flag.startswith(("--machine-registries=", "--local-registry=")) for flag in process.flags)
     if pulls_from_machine and process.module != "minik8s.kubelet":  # it executes the kubelet
         netns.defer(namespace)
         return

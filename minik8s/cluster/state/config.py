@@ -110,6 +110,12 @@ class ClusterConfig(_Sparse):
     ingress_stand_in: bool = True
     #: The CIDRs whose ``X-Forwarded-`` headers the ingress controller believes.
     trusted_proxies: Sequence[str] = []
+    #: The cluster has a registry. Its port is in the spec, and stays there while the registry is switched off.
+    registry: bool = False
+    #: The host in that registry's name. Any other must lead to 127.0.0.1 on this machine.
+    registry_host: str = "localhost"
+    #: The path of Distribution's program, as the last ``up`` found it.
+    registry_program: str = ""
 
     # -- addresses: a range is empty unless it was chosen, and the spec has those that are in effect --
 

@@ -51,7 +51,7 @@ PATHS = {
     "": {
         Kind.FOLDER: "etcd nodes nodefs snapshots compose-volumes",
         Kind.CONFIG: "cluster.json kubeconfig kubeconfig-remote kubeconfigs pki flag-files proxy.env relocating "
-        "federation federation.suspended flexvolume compose store-peers.json",
+        "federation federation.suspended flexvolume compose store-peers.json registry",
         Kind.LOCAL: f"{INVENTORY} location logs run replaced etcd.new .etcd.* .store.* .backup.* .copying",
         Kind.RUNTIME: "containerd",
     },

@@ -46,6 +46,11 @@ LOAD_BALANCER = "apiserver-lb"
 #: The endpoint on which the first API server listens then.
 _FIRST_BACKEND = "apiserver-0/backend"
 
+#: The process, the endpoint and the directory of ``mk8s up --registry``.
+REGISTRY = "registry"
+#: It is taken in every pod too, so it is not 5000, which many applications use.
+REGISTRY_PORT = 5111
+
 #: Subnets 10.64.0.0/16 to 10.95.0.0/16: the next one belongs to Services.
 SLOTS = 32
 #: Every process of hollow nodes decodes the changes of all pods, so fewer processes cost less.
@@ -414,6 +419,8 @@ class Spec:
         ports |= {**self.layout.extra_ports, **self.role.extra_ports}
         if self._is_rootless:
             ports |= {"ingress/http": 8880, "ingress/https": 8843}
+        if self.config.registry:
+            ports[REGISTRY] = REGISTRY_PORT
         if not system.LINUX:  # it cannot have a loopback address of its own there
             ports["federation"] = 10262
         if self.runtime == "containerd" and not self.endpoint:
@@ -425,6 +432,12 @@ class Spec:
                 ports[f"proxy-{node}/health"] = 10256 if number == 0 else 11256 + 10 * number
                 ports[f"proxy-{node}/metrics"] = 10249 if number == 0 else 11249 + 10 * number
         return ports
+
+    @property
+    def registry_address(self) -> str:
+        """The name of the cluster's registry, on the machine, on nodes and in pods; empty if it has none yet."""
+        is_served = self.config.registry and REGISTRY in self.ports
+        return f"{self.config.registry_host}:{self.port(REGISTRY)}" if is_served else ""
 
     def has_addon(self, name: str) -> bool:
         return name not in self.config.disabled_addons

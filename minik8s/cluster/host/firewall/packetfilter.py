@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from minik8s.cluster.host.networking import ipv6
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.spec import REGISTRY, Spec
 from minik8s.util.linux import nftables as nft
 
 if TYPE_CHECKING:
@@ -26,10 +26,10 @@ def own_ports(spec: Spec) -> list[int]:
     """Return the machine's TCP ports that nodes and pods reach whatever its firewall says.
 
     These are the ports of the cluster's processes, except those of its store, which only this machine's API servers
-    use. An external store at the machine's address counts, because the API server may run in a node.
+    use, and of its registry. An external store at the machine's address counts, because the API server may run in a node.
     """
     store = {f"{member}/{use}" for member in spec.members for use in ("client", "peer")}
-    ports = {port for endpoint, port in spec.ports.items() if endpoint not in store}
+    ports = {port for endpoint, port in spec.ports.items() if endpoint not in (*store, REGISTRY)}
     external = map(urlsplit, spec.store.external_urls)
     return sorted(ports | {url.port for url in external if url.port and url.hostname == spec.machine_address})
 

@@ -32,7 +32,7 @@ from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning.fullplan import EGRESS_PORT, HOST_PATH
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.spec import REGISTRY, Spec
 from minik8s.cluster.state.variants import Kubeadm
 from minik8s.util.linux import netns, syscalls
 from minik8s.util.linux import nftables as nft
@@ -111,7 +111,7 @@ def _work_in_host[T](work: Callable[[], T]) -> T:
 
 def is_reached_outside(endpoint: str) -> bool:
     """Return whether an endpoint needs a port on the machine, and not only in the cluster's own network."""
-    return endpoint.startswith(("apiserver", "ingress")) or endpoint.endswith("/client")
+    return endpoint.startswith(("apiserver", "ingress", REGISTRY)) or endpoint.endswith("/client")
 
 
 def choose_port(spec: Spec, endpoint: str, preferred: int) -> None:
@@ -412,7 +412,8 @@ def share_loopback(spec: Spec) -> None:
     """Exempt the cluster's own address ranges from the relay, and let the control plane reach the machine's 127.0.0.1
     (a webhook under development), except on its own ports.
     """
-    ports = sorted({*spec.ports.values(), EGRESS_PORT})
+    own = {port for endpoint, port in spec.ports.items() if endpoint != REGISTRY}  # containerd pulls from here
+    ports = sorted({*own, EGRESS_PORT})
     if isinstance(spec.layout, Kubeadm):  # the API server is on a node, with its port published on the machine
         ports.remove(spec.port("apiserver-0"))
     if not spec.iptables:

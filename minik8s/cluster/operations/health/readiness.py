@@ -21,11 +21,11 @@ from minik8s.cluster.processes import control
 from minik8s.cluster.processes.health import HealthClient, peak_memory
 from minik8s.cluster.processes.heartbeats import Heartbeats
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers import switching
+from minik8s.cluster.providers import registryhosting, switching
 from minik8s.cluster.providers.registry import provider_for, provider_of
 from minik8s.cluster.state import disk, failure, pidfile
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.spec import REGISTRY, Spec
 from minik8s.cluster.state.variants import Bridged
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory, TransportError
 from minik8s.util import wait
@@ -108,6 +108,8 @@ async def _await_stages(
         await hollow.await_nodes(spec, home, plan_, client, deadline, progress)
     async with progress.spinning("waiting for the last processes"):
         await all_healthy(home, plan_.processes, deadline, excused)
+    if REGISTRY in spec.ports:  # it has one, or once had
+        await _until_answered(lambda: registryhosting.announce(client, spec.registry_address))
 
 
 def _report_nodes(spec: Spec, nodes: list[dict[str, Any]], progress: Progress) -> None:

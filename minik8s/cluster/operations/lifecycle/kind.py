@@ -51,7 +51,7 @@ class KindCluster(ClusterConfigFile):
         self._folder = Path.cwd()  # kind resolves a relative hostPath from there
 
     def create(self, progress: Progress, *, provider: str = "", registry: str = "", retain: bool = False) -> Home:
-        """Start the cluster. If that fails remove it, unless ``retain``. ``registry`` is one on this machine."""
+        """Start the cluster. If that fails remove it, unless ``retain``. ``registry`` is the ``host:port`` of its own."""
         home = _home(self.name)
         home.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # Or the second of two commands could fail, and remove the first one's cluster.
@@ -59,12 +59,17 @@ class KindCluster(ClusterConfigFile):
             if home.exists() or inventory.has_data(home):
                 raise ClusterError(f'node(s) already exist for a cluster with the name "{self.name}", in {home.path}')
             config = ClusterConfig(kind={"name": self.name, "directory": home.name, "host-paths": "node"})
-            options = UpOptions(home.name, provider=provider or None, config=config)
+            host, _, port = registry.rpartition(":")
+            if registry:
+                config |= ClusterConfig(registry=True, registry_host=host)
+            options = UpOptions(
+                home.name, provider=provider or None, config=config, registry_port=int(port) if port else None
+            )
             try:
                 if orchestrator := placement.choose(options, None, progress):
                     up(replace(options, provider=orchestrator.provider), progress, self)
                 else:
-                    self._apply_defaults(registry)
+                    self._apply_defaults()
                     up(replace(options, kubernetes_version=self._version, system_pods=_system_pods()), progress, self)
             except BaseException as error:
                 if retain or not home.exists():
@@ -76,14 +81,12 @@ class KindCluster(ClusterConfigFile):
                 raise
         return home
 
-    def _apply_defaults(self, registry: str) -> None:
+    def _apply_defaults(self) -> None:
         for node, name in zip(self._nodes, list(settings.node_names(self._nodes, self.name)), strict=True):
             node.name = name
         # kind has neither, so projects install their own.
         for addon in {"ingress", "metrics"} - self._config.addons.model_fields_set:
             setattr(self._config.addons, addon, False)
-        if registry:
-            self._config.registries.append(registry)
 
 
 def _system_pods() -> str:

@@ -45,6 +45,11 @@ def preflight(provider: Lifecycle, startup: Startup) -> None:
     port = startup.options.api_port
     if port is not None and not 0 <= port < 1 << 16:
         raise ClusterError(f"--api-port {port}: use 1 to 65535, or 0 to have one chosen")
+    if (port := startup.options.registry_port) is not None:
+        if not startup.spec.config.registry:
+            raise ClusterError("--registry-port needs --registry")
+        if not 1024 <= port < 1 << 16:
+            raise ClusterError(f"--registry-port {port}: use 1024 to 65535")
     if startup.stored:
         serviceranges.require_unchanged(startup.spec, startup.options)
     provider.preflight(startup)
@@ -79,7 +84,7 @@ class Start:
     def repeat(self, after_launch: Sequence[Phase] = ()) -> None:
         """Launch and wait again, for an undo. The options that may have made the first attempt fail do not apply."""
         startup = self.startup
-        startup.options = replace(startup.options, timeout=None, api_port=None, subnet=None)
+        startup.options = replace(startup.options, timeout=None, api_port=None, registry_port=None, subnet=None)
         phases = [*self.launch, *after_launch, self.wait]
         runner.run(phases, journal_of_up_part(startup.home), startup.progress, is_part=True)
 

@@ -16,6 +16,7 @@ from typing import NoReturn
 
 from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.processes.heartbeats import Heartbeats
+from minik8s.cluster.providers import registryhosting
 from minik8s.cluster.providers.compose import containers, hostcopies, readiness, reaper, renewal, shutdown, staleimage
 from minik8s.cluster.providers.compose.kubeconfig import write_kubeconfig, write_own_kubeconfig
 from minik8s.cluster.providers.compose.network import RouteController, keep_half_closed
@@ -135,6 +136,8 @@ async def _serve(options: argparse.Namespace, content: bytes, message: str) -> N
 
         async def check_network() -> str:
             await _add_ingress_class(client, options.pods / "ingress-class.done")  # stored by <= 0.1.0
+            port = os.environ.get("REGISTRY_PORT")
+            await registryhosting.announce(client, f"localhost:{port}" if port else "")
             await nodes.wait_synced()
             return "" if routes is None or routes.is_synced else "the routes to the pods are missing"
 

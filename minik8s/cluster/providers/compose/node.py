@@ -19,6 +19,8 @@ from minik8s.util.host import programs
 from minik8s.util.linux.rtnetlink import Rtnetlink
 
 _RETRY_SECONDS = 1.0
+#: The end of the service registry's address in docker-compose.yml, and its port.
+_REGISTRY = "42:5000"
 
 
 def run(options: argparse.Namespace) -> NoReturn:
@@ -45,6 +47,9 @@ def run(options: argparse.Namespace) -> NoReturn:
     _run("mount", "--bind", options.pods, pods)
     root_dir = f"--root-dir={pods}/{options.name}"
     command = [sys.executable, "-m", "minik8s.kubelet", root_dir, "--shares-volumes", *options.flags]
+    if port := os.environ.get("REGISTRY_PORT"):
+        subnet = os.environ["ADDRESS"].rpartition(".")[0]
+        command += [f"--local-registry=localhost:{port}", f"--local-registry-server={subnet}.{_REGISTRY}"]
     os.execve(sys.executable, command, os.environ | CONTAINERIZED)
 
 

@@ -57,6 +57,10 @@ def _command(container: Container) -> list[str]:
     return container["Config"].get("Cmd") or []
 
 
+def _registry_variables(registry: Container) -> dict[str, str]:
+    return {"COMPOSE_PROFILES": "registry", "MK8S_REGISTRY_IMAGE": registry["Config"]["Image"]}
+
+
 def mount_at(container: Container, destination: str) -> dict[str, str]:
     return next(mount for mount in container["Mounts"] if mount["Destination"] == destination)
 
@@ -174,6 +178,7 @@ class Project:
             "MK8S_HTTP_PORT": r"--http-port=(\d+)",
             "MK8S_HTTPS_PORT": r"--https-port=(\d+)",
             "MK8S_DASHBOARD_PORT": r"MK8S_DASHBOARD_PUBLISHED_PORT=(\d+)",
+            "MK8S_REGISTRY_PORT": r"\bREGISTRY_PORT=(\d+)",
             "MK8S_SERVICE_CIDR": r"\bSERVICE_CIDR=([\d./]+)",
             "MK8S_SUBNET_PREFIX": r"\bADDRESS=([\d.]+)\.\d+",
         }
@@ -186,6 +191,7 @@ class Project:
             "COMPOSE_FILE": newest["Config"]["Labels"][f"{PROJECT}.config_files"].replace(",", ":"),
             "MK8S_DOCKER_SOCKET": engine_socket(admin),
             "MK8S_IMAGE": admin["Config"]["Image"],
+            **(_registry_variables(containers["registry"]) if "registry" in containers else {}),
             **{name: match[1] for name, match in matches.items() if match},
         }
 

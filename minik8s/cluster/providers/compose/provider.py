@@ -31,7 +31,7 @@ from minik8s.cluster.state import inventory, origin, selection, target
 from minik8s.cluster.state.clone import clone
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.spec import REGISTRY, Spec
 from minik8s.cluster.state.variants import ComposeNetwork
 from minik8s.util import wait
 from minik8s.util.host import statefile
@@ -145,6 +145,10 @@ class ComposeProvider(Provider):
     def preflight(self, startup: Startup) -> None:
         if not self.is_clone:  # whose admin container can still write a new node into the files
             self.project.require_compose()
+        before = startup.stored.registry_address if startup.stored else ""
+        has_other_port = startup.options.registry_port not in (None, self.spec.ports.get(REGISTRY))
+        if (self.spec.config.registry != bool(before) or has_other_port) and self.is_running():
+            raise ClusterError(f"to change the registry of a cluster under Compose, first run: {self.stop_command}")
 
     def launch(self, startup: Startup, *, is_running: bool) -> Launch:
         actions = start.Actions(self, self.stack, self.nodes, self.faults, self.logs)
@@ -171,6 +175,8 @@ class ComposeProvider(Provider):
         variables_of(self.spec)["MK8S_IMAGE"] = files.ensure_image(self.project, progress)
         self.spec.save(self.home)
         files.write(self.project.directory, self.spec)
+        if REGISTRY in self.spec.ports and not self.spec.config.registry:  # its volume stays
+            self.project.compose(f"--profile={REGISTRY}", "rm", "--force", REGISTRY)
 
     def current_image(self, progress: Progress) -> str:
         """Return the image of this code, which is built if need be; empty for a clone, whose user builds it."""

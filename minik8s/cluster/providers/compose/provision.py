@@ -18,13 +18,13 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.providers.compose import files, hostcopies
 from minik8s.cluster.providers.compose.project import Project, compose_command, variables_of
 from minik8s.cluster.state.home import Home, root, write
-from minik8s.cluster.state.spec import Spec, others
+from minik8s.cluster.state.spec import REGISTRY, REGISTRY_PORT, Spec, others
 from minik8s.cluster.state.variants import ComposeNetwork
 from minik8s.util.host import system
 
 _EDIT = "change docker-compose.yml in a clone instead"
 #: Those that Compose can run.
-_SETTINGS = {"kind", "flags", "replaced_flags"}
+_SETTINGS = {"kind", "flags", "replaced_flags", "registry"}
 #: Endpoint -> its variable in the Compose file, and its preferred port.
 _PORTS = {
     "apiserver-0": ("MK8S_API_PORT", 6443),
@@ -158,6 +158,25 @@ def choose_ports(options: UpOptions, home: Home, spec: Spec) -> None:
         spec.ports[endpoint] = ports.choose(spec.ports.get(endpoint, preferred), taken)
         variables_of(spec)[variable] = str(spec.ports[endpoint])
         taken.add(spec.ports[endpoint])
+    _set_up_registry(options, spec, taken)
+
+
+def _set_up_registry(options: UpOptions, spec: Spec, taken: set[int]) -> None:
+    """Switch the registry on or off. It keeps its port, which is a part of each image's name."""
+    variables = variables_of(spec)
+    if not spec.config.registry:
+        variables.pop("COMPOSE_PROFILES", None)
+        variables.pop("MK8S_REGISTRY_PORT", None)
+        return
+    port = options.registry_port or spec.ports.get(REGISTRY) or ports.choose(REGISTRY_PORT, taken)
+    if not ports.claim(port):
+        raise ClusterError(
+            f"the registry's port {port} is in use by {ports.holder(port)}: free it, or use --registry-port"
+        )
+    spec.ports[REGISTRY] = port
+    variables |= {"COMPOSE_PROFILES": REGISTRY, "MK8S_REGISTRY_PORT": str(port)}
+    if image := os.environ.get("MK8S_REGISTRY_IMAGE"):
+        variables["MK8S_REGISTRY_IMAGE"] = image
 
 
 def write_kubeconfig(project: Project, home: Home) -> None:

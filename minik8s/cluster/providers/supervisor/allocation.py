@@ -11,7 +11,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.interface import Startup
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.home import Home, Reservations
-from minik8s.cluster.state.spec import LOAD_BALANCER, SLOTS, Spec, others
+from minik8s.cluster.state.spec import LOAD_BALANCER, REGISTRY, SLOTS, Spec, others
 from minik8s.cluster.state.variants import HostBridge, Kubeadm, Origin, Rootless
 
 _PRIVATE = ("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15")
@@ -189,7 +189,7 @@ def _allocate_ports(spec: Spec, taken: set[int], running: set[str], options: UpO
             rootless.choose_port(spec, endpoint, preferred)
             continue
         unavailable = taken | {port for other, port in spec.ports.items() if other != endpoint}
-        requested = options.api_port if endpoint == "apiserver-0" else None
+        requested = {"apiserver-0": options.api_port, REGISTRY: options.registry_port}.get(endpoint)
         if options.parent:  # leave the standard ports to permanent clusters
             preferred = ports.choose(preferred, {preferred, *unavailable})
         _allocate_port(spec, endpoint, preferred, requested, running, unavailable, progress)
@@ -210,7 +210,7 @@ def _allocate_port(
     stored = spec.ports.get(endpoint)
     has_own_network = isinstance(spec.network, Rootless) or isinstance(spec.layout, Kubeadm)
     is_relayed = has_own_network and "published" in running  # the relay holds the port, even if the component is off
-    if stored and (process in running or is_relayed):
+    if stored and (process in running or (is_relayed and endpoint != REGISTRY)):
         if requested and requested != stored:
             raise ClusterError(f"{process} is running on port {stored}; take the cluster down first to change that")
         return
@@ -219,6 +219,8 @@ def _allocate_port(
         spec.ports[endpoint] = port
         return
     holder = "another cluster" if ports.is_free(port) else ports.holder(port)
+    if endpoint == REGISTRY and (requested or stored):  # the port is a part of each image's name
+        raise ClusterError(f"the registry's port {port} is in use by {holder}: free it, or use --registry-port")
     if requested:
         raise ClusterError(
             f"port {requested} is in use by {holder}: choose another with --api-port, or none to have one chosen"
@@ -226,7 +228,7 @@ def _allocate_port(
     if stored and (peers := _peers_that_store_port(spec, endpoint, running)):
         raise ClusterError(f"port {stored} is in use by {holder}, and {peers} know {process} by it: free it first")
     spec.ports[endpoint] = ports.choose(port + 1, taken)
-    if endpoint.startswith("apiserver") or stored:
+    if endpoint.startswith(("apiserver", REGISTRY)) or stored:
         progress.note(f"port {port} is in use by {holder}: {endpoint} gets {spec.ports[endpoint]}")
 
 

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
-from minik8s.cluster.host import hostchecks
+from minik8s.cluster.host import distribution, hostchecks
 from minik8s.cluster.host.findings import Host
 from minik8s.cluster.host.networking import network
-from minik8s.cluster.planning import machine
+from minik8s.cluster.planning import localregistry, machine
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.upstream import checks
 from minik8s.cluster.processes import control, loadedcode
@@ -34,6 +34,8 @@ _STATUS_TIMEOUT = 10.0
 
 
 def complete_spec(spec: Spec, home: Home) -> None:
+    if spec.config.registry:
+        spec.config.registry_program = distribution.find(spec.config.registry_program)
     if _running_components(home):  # running nodes keep the rules that they have
         return
     if spec.has_own_cni or spec.config.upstream:
@@ -57,6 +59,8 @@ def preflight(startup: Startup) -> None:
         raise ClusterError(error)
     if options.config.publish_services:
         _check_publishing(spec)
+    if spec.config.registry:
+        _check_registry(spec)
     if spec.has_own_cni:
         _check_own_cni(spec, startup.netns_error)
     if not options.adopt_running:
@@ -91,6 +95,14 @@ def _check_own_cni(spec: Spec, netns_error: str) -> None:
         raise ClusterError(f"{field} needs a packet filter, and {cause}")
     if spec.runtime == "containerd":
         raise ClusterError(f"{field} does not go with --runtime containerd, whose nodes share one CNI configuration")
+
+
+def _check_registry(spec: Spec) -> None:
+    switch_off = f"mk8s up --name {spec.name} --no-registry"
+    if obstacle := next(localregistry.obstacles(spec), ""):
+        raise ClusterError(f"the registry does not go with {obstacle}: leave that out, or run {switch_off}")
+    if not spec.config.registry_program:
+        raise ClusterError(f"{distribution.missing()}; for a cluster without a registry, run {switch_off}")
 
 
 def _check_publishing(spec: Spec) -> None:

@@ -61,7 +61,7 @@ def _against_layout(spec: Spec, home: Home) -> Iterator[str]:
     if spec.has_own_cni:
         yield "the cluster has a network plugin of its own"
     has_registry = any(flag.startswith("--machine-registries=") for flag in flags.get("kubelet", ()))
-    if has_registry or (Path.home() / ".config/docker/certs.d").exists():
+    if has_registry or spec.config.registry or (Path.home() / ".config/docker/certs.d").exists():
         yield "the nodes pull from registries that this machine has set up"
     if _needs_loopback():
         yield "this machine's DNS server or HTTP proxy is on its loopback"
