@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from minik8s.api import sourceranges
+from minik8s.api import sourceranges, standinports
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.addresses import address
 
@@ -41,6 +41,8 @@ class ServicePort:
     internal_local: bool = False
     external_local: bool = False
     health_check_node_port: int = 0
+    #: What stands in for ``port`` at a load balancer's address on the machine; 0 if nothing does.
+    stand_in_port: int = 0
 
     @property
     def externally_accessible(self) -> bool:
@@ -79,6 +81,7 @@ def service_ports(service: v1.Service, family: int = 4) -> list[ServicePort]:
         log.debug("service %r has no IPv%d address: %r", meta["name"], family, cluster_ip)
         return []
     shared = _shared_fields(service, family)
+    stand_ins = standinports.of(service) if shared["load_balancer_ips"] else {}
     service_name = f"{meta['namespace']}/{meta['name']}"
     ports = [
         ServicePort(
@@ -88,6 +91,7 @@ def service_ports(service: v1.Service, family: int = 4) -> list[ServicePort]:
             port=port["port"],
             node_port=(port.get("nodePort") or 0) if spec.get("type") in _WITH_NODE_PORTS else 0,
             cluster_ip=family_ips[0],
+            stand_in_port=stand_ins.get(port["port"], 0),
             **shared,
         )
         for port in spec.get("ports") or ()

@@ -4,6 +4,7 @@ import asyncio
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
 
+from minik8s.api import standinports
 from minik8s.cli.local import workloads
 from minik8s.cli.local.portprobe import Outcome, wait_for_port
 from minik8s.cli.resource.manifests import read
@@ -104,7 +105,8 @@ async def _service_address(
         entry = await _load_balancer_ingress(client, "v1", "services", name, namespace, deadline)
         if entry:
             address = entry["ip"]
-            port = ports[0]["port"]
+            stand_ins = standinports.of(await client.resource("v1", "services").get(name, namespace))
+            port = stand_ins.get(ports[0]["port"], ports[0]["port"])
     return address, port
 
 

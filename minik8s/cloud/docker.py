@@ -8,6 +8,7 @@ are in a file, so that a change of nodes interrupts no connection.
 import asyncio
 import io
 import ipaddress
+import itertools
 import logging
 import socket
 import tarfile
@@ -16,6 +17,7 @@ from typing import Any
 
 import docker
 
+from minik8s.api import standinports
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import address as parse_address
 from minik8s.apimachinery.addresspool import AddressPool, Unavailable
@@ -36,6 +38,9 @@ _BACKENDS_FILE = "backends"
 _TIMEOUT_SECONDS = 60
 #: A shorter timeout at exit: an engine that is shutting down does not respond until this process has ended.
 _EXIT_PING_SECONDS = 10
+#: A rootless engine, and by default Docker Desktop on a Mac, publish no lower port.
+_FIRST_UNPRIVILEGED_PORT = 1024
+_STAND_IN_ATTEMPTS = 4
 
 #: The protocol and port on the host -> the port of the backends.
 Ports = dict[tuple[str, int], int]
@@ -59,6 +64,7 @@ class DockerCloud:
         self._node_network = ipaddress.ip_network(node_network)
         #: The keys of the relays that may have a container. A load balancer's is its Service's ``namespace/name``.
         self.relays: set[str] = set()
+        self.stand_ins: dict[str, dict[int, int]] = {}
         for entry in self._containers():
             self.relays.add(entry["Labels"][_SERVICE])
             self._pool.claim(entry["Labels"][_SERVICE], "", parse_address(entry["Labels"][_ADDRESS], 4))
@@ -87,8 +93,20 @@ class DockerCloud:
         self._api.close()
 
     async def ensure_balancer(self, service: Object, nodes: Sequence[Object]) -> list[Object]:
-        await self.ensure_relay(meta.key(service), _node_ports(service), internal_ips(nodes))
-        return [{"ip": _HOST, "ipMode": "Proxy"}]
+        """Publish the Service's ports or, if the engine cannot, stand-ins for those below 1024."""
+        key = meta.key(service)
+        ports = _node_ports(service)
+        refusals = []
+        for stand_ins in _stand_in_choices(service, {port for _, port in ports}):
+            published = {(protocol, stand_ins.get(port, port)): target for (protocol, port), target in ports.items()}
+            try:
+                await self.ensure_relay(key, published, internal_ips(nodes))
+            except Unservable as error:
+                refusals.append(error)
+                continue
+            self.stand_ins[key] = stand_ins
+            return [{"ip": _HOST, "ipMode": "Proxy"}]
+        raise refusals[0]
 
     async def ensure_relay(self, key: str, ports: Ports, backends: Iterable[str]) -> None:
         """Publish ports on the host, and relay them to the first backend that answers. Raises :class:`CloudError`."""
@@ -101,6 +119,7 @@ class DockerCloud:
         await _in_thread(lambda: self._ensure_container(key, config, _backends_archive(self.reachable(backends))))
 
     async def delete_balancer(self, key: str) -> None:
+        self.stand_ins.pop(key, None)
         if key in self.relays:
             await _in_thread(lambda: self._remove(self._containers(key)))
             self.relays.discard(key)
@@ -196,6 +215,15 @@ def _node_ports(service: Object) -> Ports:
     return {
         ((port.get("protocol") or "TCP").lower(), port["port"]): port["nodePort"] for port in spec.get("ports") or ()
     }
+
+
+def _stand_in_choices(service: Object, ports: set[int]) -> list[dict[int, int]]:
+    """List the stand-ins to try: those that the Service has, none, and a few others. Only the engine sees the ports."""
+    low = sorted(port for port in ports if port < _FIRST_UNPRIVILEGED_PORT)
+    kept = {port: stand_in for port, stand_in in standinports.of(service).items() if port in low}
+    others = itertools.islice(zip(*map(standinports.candidates, low), strict=False), _STAND_IN_ATTEMPTS)
+    choices = [*([kept] if kept else []), {}, *(dict(zip(low, each, strict=True)) for each in others)]
+    return [each for each in choices if len({each.get(port, port) for port in ports}) == len(ports)]
 
 
 async def _in_thread[Result](call: Callable[[], Result]) -> Result:

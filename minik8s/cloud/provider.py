@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from minik8s.api import sourceranges
 from minik8s.apimachinery.meta import Object
@@ -49,6 +49,14 @@ class Instance:
 
     provider_id: str
     labels: dict[str, str] = field(default_factory=dict)
+
+
+@runtime_checkable
+class HasStandIns(Protocol):
+    """A provider whose load balancers may listen on other ports of the machine than their Services'."""
+
+    #: By the ``namespace/name`` of a Service, its ports that have a stand-in. ``ensure_balancer`` chooses them.
+    stand_ins: dict[str, dict[int, int]]
 
 
 class Provider(Protocol):

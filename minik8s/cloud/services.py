@@ -10,12 +10,12 @@ import logging
 from collections import Counter
 from typing import Any
 
-from minik8s.api import sourceranges
+from minik8s.api import sourceranges, standinports
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud import ownership
 from minik8s.cloud.machineports import MachinePorts
-from minik8s.cloud.provider import CloudError, Provider, Unservable
+from minik8s.cloud.provider import CloudError, HasStandIns, Provider, Unservable
 from minik8s.kubeclient import ApiError, Client, Controller, EventRecorder, InformerFactory, TransportError
 
 log = logging.getLogger(__name__)
@@ -24,6 +24,7 @@ FINALIZER = "service.kubernetes.io/load-balancer-cleanup"
 _EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers"
 _SERVICE_LABEL = "kubernetes.io/service-name"
 _RETRY_SECONDS = 10.0
+_SCHEMES = {80: "http", 443: "https"}
 #: Another controller whose pool is exhausted only clears the Service's address. After this many times, we yield.
 _MAX_REMOVALS = 3
 #: Spec fields whose changes are recorded as events, with upstream's reasons.
@@ -186,6 +187,8 @@ class ServiceController:
                     await self._set_ingress(service, [])
                     self._removals[key] -= 1  # this one is not another controller's
             raise
+        if isinstance(self._provider, HasStandIns):  # before the address, with which clients expect them
+            service = await self._record_stand_ins(service, self._provider.stand_ins.get(key, {}), ingress[0]["ip"])
         ingress = [*ingress, *({"ip": address} for address in self._machine_addresses(key, service, nodes))]
         if [entry.get("ip") for entry in ingress] != [entry.get("ip") for entry in _ingress_entries(service)]:
             await self._set_ingress(service, ingress)
@@ -193,6 +196,21 @@ class ServiceController:
             self.events.event(service, "Normal", "EnsuredLoadBalancer", "Ensured load balancer")
         elif old_names is not None and old_names != names:
             self.events.event(service, "Normal", "UpdatedLoadBalancer", "Updated load balancer with new hosts")
+
+    async def _record_stand_ins(self, service: Object, stand_ins: dict[int, int], address: str = "") -> Object:
+        """Write the stand-in ports into the Service's annotation, and record their URLs as events."""
+        wanted = standinports.annotation(stand_ins) or None
+        if (service["metadata"].get("annotations") or {}).get(standinports.ANNOTATION) == wanted:
+            return service
+        metadata = {"resourceVersion": service["metadata"]["resourceVersion"]}
+        service = await self._patch(
+            service, {"metadata": {**metadata, "annotations": {standinports.ANNOTATION: wanted}}}
+        )
+        for port, stand_in in stand_ins.items():
+            place = f"{_SCHEMES[port]}://{address}:{stand_in}/" if port in _SCHEMES else f"{address}:{stand_in}"
+            message = f"Port {port} cannot be opened on this machine: from there, use {place}"
+            self.events.event(service, "Normal", "StandInPort", message)
+        return service
 
     def _machine_addresses(self, key: str, service: Object, nodes: list[Object]) -> list[str]:
         """Return the machines' addresses at which the Service is to answer. Record an event if it cannot."""
@@ -215,6 +233,7 @@ class ServiceController:
         if _ingress_entries(service) and not meta.is_deleting(service) and not ownership.other_publisher(service):
             service = await self._set_ingress(service, [])
         try:
+            service = await self._record_stand_ins(service, {})
             await self._set_finalizers(service, [f for f in meta.finalizers(service) if f != FINALIZER])
         except ApiError as error:
             if not error.not_found:

@@ -43,7 +43,8 @@ def listeners(services: Sequence[v1.Service]) -> dict[Listener, Target]:
             node_ports[port.protocol, "127.0.0.1", port.node_port] = Target(port.node_port)
             for ip in port.load_balancer_ips:
                 if ip.startswith("127."):
-                    node_ports[port.protocol, ip, port.port] = Target(port.node_port, port.source_ranges)
+                    number = port.stand_in_port or port.port
+                    node_ports[port.protocol, ip, number] = Target(port.node_port, port.source_ranges)
     return node_ports
 
 

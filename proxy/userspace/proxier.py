@@ -215,8 +215,10 @@ class UserspaceProxy:
             wanted |= {(address, port.node_port): _Access.EXTERNAL for address in self._node_port_addresses}
         for ip in port.load_balancer_ips:
             # The local cloud provider assigns loopback addresses here, which any user may bind.
-            if self._claim or ip.startswith("127."):
+            if self._claim:
                 wanted[ip, port.port] = _Access.LOAD_BALANCER
+            elif ip.startswith("127."):
+                wanted[ip, port.stand_in_port or port.port] = _Access.LOAD_BALANCER
         if self._claim:
             wanted[port.cluster_ip, port.port] = _Access.CLUSTER_IP
         return wanted

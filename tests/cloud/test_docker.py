@@ -1,7 +1,9 @@
 """The Compose provider's decisions, against a fake engine. ``tests/e2e/compose`` runs it on a real one."""
 
 import pytest
+from docker.errors import APIError
 
+from minik8s.api import standinports
 from minik8s.cloud.provider import Unservable
 from tests.cloud.fake_engine import FakeEngine, cloud, nodes, service
 
@@ -49,3 +51,23 @@ async def test_service_that_cannot_be_served_is_refused(spec, message):
     with pytest.raises(Unservable, match=message):
         await cloud(engine).ensure_balancer(service(**spec), nodes("10.98.0.31"))
     assert engine.configs == {}
+
+
+async def test_low_ports_get_stand_ins_only_if_the_engine_cannot_publish_them():
+    class Rootless(FakeEngine):
+        def start(self, id):
+            if {"53/udp", "8053/udp"} & self.configs[id]["ExposedPorts"].keys():
+                raise APIError("refused")
+
+    engine = Rootless()
+    provider = cloud(engine)
+    await provider.ensure_balancer(service(), nodes("10.98.0.31"))
+    assert provider.stand_ins == {"default/web": {53: 8054}}
+    [config] = engine.configs.values()
+    assert config["Cmd"][-1] == "--publish=udp:0.0.0.0:8054:0.0.0.0:30053"
+
+    annotated = service()
+    annotated["metadata"]["annotations"] = {standinports.ANNOTATION: "53=8054"}
+    created = engine.created
+    await provider.ensure_balancer(annotated, nodes("10.98.0.32"))
+    assert engine.created == created

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from minik8s.api import sourceranges
+from minik8s.api import sourceranges, standinports
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud import local
 from minik8s.cloud.local import LocalCloud
@@ -62,7 +62,7 @@ async def test_a_dual_stack_service_has_an_address_of_each_family(monkeypatch: p
 
 
 @pytest.mark.linux
-async def test_privileged_port_without_root_gives_a_clear_error(
+async def test_privileged_ports_without_root_get_free_stand_ins_and_keep_them(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     limit = tmp_path / "limit"
@@ -70,9 +70,13 @@ async def test_privileged_port_without_root_gives_a_clear_error(
     monkeypatch.setattr(local, "_UNPRIVILEGED_PORT_START", limit)
     monkeypatch.setattr("os.geteuid", lambda: 1000)
     cloud = LocalCloud("127.99.1.0/24")
-    with pytest.raises(CloudError, match="listening on port 80 requires root: use 1024 or more"):
-        await cloud.ensure_balancer(service(), [])
-    assert await cloud.ensure_balancer(service(port=8080), []) == [{"ip": "127.99.1.1"}]
+    monkeypatch.setattr(local, "_is_free", lambda address, port: port != 8843)
+    web = service(ports=[{"port": port} for port in (22, 80, 443, 8880)])
+    assert await cloud.ensure_balancer(web, []) == [{"ip": "127.99.1.1"}]
+    assert cloud.stand_ins == {"default/web": {22: 8022, 80: 8881, 443: 8844}}
+    web["metadata"]["annotations"] = {standinports.ANNOTATION: "443=8022,80=81,22=99999,nonsense"}
+    await cloud.ensure_balancer(web, [])
+    assert cloud.stand_ins == {"default/web": {22: 8023, 80: 8881, 443: 8022}}
 
 
 @pytest.mark.linux

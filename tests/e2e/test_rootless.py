@@ -154,10 +154,14 @@ def test_rootless_cluster_serves_on_port_80_and_resumes(plain: Running) -> None:
     pods = {pod["metadata"]["name"] for pod in plain.get("pods", "--selector=app=web")["items"]}
     assert len(pods) == 2
     eventually(lambda: {asked("http://web") for _ in range(4)} == pods, "both replicas answer by their Service's name")
-    plain.kubectl("expose", "deployment/web", "--name=public", "--type=LoadBalancer", "--port=8080", "--target-port=80")
+    plain.kubectl("expose", "deployment/web", "--name=public", "--type=LoadBalancer", "--port=80")
     plain.kubectl("wait", "--for=jsonpath={.status.loadBalancer.ingress}", "service/public", "--timeout=60s")
     [public] = plain.get("service", "public")["status"]["loadBalancer"]["ingress"]
-    eventually(lambda: asked(f"http://{public['ip']}:8080") in pods, "a pod reaches the load balancer's address")
+    eventually(lambda: asked(f"http://{public['ip']}") in pods, "a pod reaches the load balancer's address")
+    events = ("get", "events", "--field-selector=reason=StandInPort")
+    url = eventually(lambda: re.search(r"http://\S+", plain.kubectl(*events)), "an event has the URL")[0]
+    assert url.startswith(f"http://{public['ip']}:88")
+    eventually(lambda: fetched(url).strip() in pods, "the machine reaches the port that stands in")
     plain.kubectl("delete", "service/public")
     plain.assert_healthy()
 

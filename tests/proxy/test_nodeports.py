@@ -5,6 +5,7 @@ import socket
 from typing import Any
 from unittest.mock import Mock
 
+from minik8s.api import standinports
 from minik8s.net.relay import discard
 from minik8s.proxy.published import __main__ as published
 from minik8s.proxy.published import nodeports
@@ -33,6 +34,11 @@ def test_node_ports_are_published_on_loopback_and_load_balancers_on_their_ips() 
     assert listeners([balancer]) == {
         ("tcp", "127.0.0.1", 30080): Target(30080),
         ("tcp", "127.143.1.1", 8080): Target(30080, ("127.0.0.1/32",)),
+    }
+    balancer["metadata"]["annotations"] = {standinports.ANNOTATION: "8080=9090"}
+    assert listeners([balancer]) == {
+        ("tcp", "127.0.0.1", 30080): Target(30080),
+        ("tcp", "127.143.1.1", 9090): Target(30080, ("127.0.0.1/32",)),
     }
 
 

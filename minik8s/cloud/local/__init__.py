@@ -5,12 +5,14 @@ over. There is no NAT, so a Service with ``externalTrafficPolicy: Local`` sees t
 their own network listen on loopback addresses, and need no routes.
 """
 
+import errno
 import ipaddress
+import socket
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.api import sourceranges
+from minik8s.api import sourceranges, standinports
 from minik8s.apimachinery.addresses import address as parse_address
 from minik8s.apimachinery.addresses import by_family
 from minik8s.apimachinery.addresspool import Address, AddressPool, Unavailable
@@ -90,6 +92,7 @@ class LocalCloud:
             self._families[f"IPv{version}"] = family
         self._instances = Path(instances) if instances else None
         self._routes = Routes()
+        self.stand_ins: dict[str, dict[int, int]] = {}
 
     async def ensure_balancer(self, service: Object, nodes: Sequence[Object]) -> list[Object]:
         """Allocate and route an address for each of the Service's IP families that has a pool, and of which it admits
@@ -129,8 +132,6 @@ class LocalCloud:
         """Allocate the Service's address in one IP family, and route it to the nodes."""
         spec = service["spec"]
         requested = service["spec"].get("loadBalancerIP") or ""
-        if family.nodes is None:
-            _check_unprivileged(spec.get("ports") or ())
         ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
         current = next((ip for entry in ingress if (ip := parse_address(entry.get("ip"), family.version))), None)
         if len(spec.get("ipFamilies") or ()) > 1 and family.version not in by_family(requested):
@@ -139,7 +140,9 @@ class LocalCloud:
             address = family.pool.claim(_key(service), requested, current)
         except Unavailable as error:
             raise CloudError(str(error)) from None
-        if family.nodes is not None:
+        if family.nodes is None:
+            self.stand_ins[_key(service)] = _choose_stand_ins(service, address)
+        else:
             hops = sorted({ip for node in nodes if (ip := family.node(node))})
             if spec.get("sessionAffinity") == "ClientIP":
                 hops = self._single_hop(address, hops)
@@ -152,6 +155,7 @@ class LocalCloud:
         return (current or hops)[:1]
 
     async def delete_balancer(self, key: str) -> None:
+        self.stand_ins.pop(key, None)
         for family in self._families.values():
             await self._release(family, key)
 
@@ -181,11 +185,30 @@ def _first_unprivileged_port() -> int:
     return int(machine.submit(read).result() if machine else read())
 
 
-def _check_unprivileged(ports: Sequence[Object]) -> None:
-    """Raise Unservable if a port is privileged and the nodes run without root."""
-    first_unprivileged = _first_unprivileged_port()
-    privileged = sorted({port["port"] for port in ports if port["port"] < first_unprivileged})
-    if privileged:
-        raise Unservable(
-            f"listening on port {privileged[0]} requires root: use {first_unprivileged} or more, or the nodePort"
-        )
+def _choose_stand_ins(service: Object, address: Address) -> dict[int, int]:
+    """Give each port that the cluster's user may not open on the machine another: the one it has, or a free one."""
+    lowest = _first_unprivileged_port()
+    own = {port["port"] for port in service["spec"].get("ports") or ()}
+    kept = standinports.of(service)
+    chosen: dict[int, int] = {}
+    for port in sorted((port for port in own if port < lowest), key=lambda port: (port not in kept, port)):
+        taken = {*own, *chosen.values()}
+        if kept.get(port, 0) >= lowest and kept[port] not in taken:
+            chosen[port] = kept[port]
+            continue
+        free = (each for each in standinports.candidates(port, lowest) if each not in taken and _is_free(address, each))
+        if not (stand_in := next(free, 0)):
+            raise Unservable(f"listening on port {port} requires root, and no other port of {address} is free")
+        chosen[port] = stand_in
+    return chosen
+
+
+def _is_free(address: Address, port: int) -> bool:
+    machine = netns.machine_network()
+    with machine.submit(socket.socket).result() if machine else socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((str(address), port))
+        except OSError as error:
+            return error.errno != errno.EADDRINUSE
+    return True
