@@ -17,6 +17,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "down": (".local.down", "Stop a cluster, keeping its data unless --purge is set"),
         "upgrade": (".local.upgrade", "Upgrade a running cluster to this version of minik8s"),
         "status": (".local.status", "Show each cluster process with its PID, address, health and memory"),
+        "clusters": (".local.clusters", "List the clusters on this machine, with their state, release and size"),
         "doctor": (".local.doctor", "Check whether this machine can run a cluster, and suggest fixes"),
         "with": (".local.temporary", "Run a command against a temporary cluster"),
         "envtest": (".envtest.assets", "Write a KUBEBUILDER_ASSETS directory for Go test suites"),

@@ -3,22 +3,15 @@
 from __future__ import annotations
 
 import sys
-from importlib import metadata
 from typing import Any
 
+from minik8s.apimachinery.release import RELEASE
 from minik8s.cli import flags
 from minik8s.cli.command import declare
 from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, pretty_json
-
-
-def client_version() -> str:
-    try:
-        return f"v{metadata.version('minik8s')}"
-    except metadata.PackageNotFoundError:  # run from a checkout that is not installed
-        return "(not installed)"
 
 
 class VersionOptions(GlobalOptions):
@@ -31,7 +24,7 @@ async def version(session: Session, options: VersionOptions) -> int:
     if options.output not in ("", "json", "yaml"):
         raise CliError("--output must be 'yaml' or 'json'")
     server = None if options.client else await session.client.json("GET", "/version")
-    versions: dict[str, Any] = {"clientVersion": {"gitVersion": client_version()}}
+    versions: dict[str, Any] = {"clientVersion": {"gitVersion": f"v{RELEASE}"}}
     if server is not None:
         versions["serverVersion"] = server
     if options.output == "json":
@@ -39,7 +32,7 @@ async def version(session: Session, options: VersionOptions) -> int:
     elif options.output == "yaml":
         sys.stdout.write(printing.dump_yaml(versions))
     else:
-        print(f"Client Version: {client_version()}")
+        print(f"Client Version: v{RELEASE}")
         if server is not None:
             print(f"Server Version: {server['gitVersion']}")
     return 0

@@ -8,8 +8,8 @@ import sys
 import tempfile
 from pathlib import Path
 
+from minik8s.apimachinery.release import RELEASE
 from minik8s.cli import flags
-from minik8s.cli.cmd.version import client_version
 from minik8s.cli.flags import Options
 from minik8s.cli.kind import contexts
 from minik8s.cluster import ClusterError, unsupported
@@ -217,7 +217,7 @@ def version(options: KindFlags) -> list[str]:
 
 
 def _long_version() -> str:
-    return f"kind v{kind_version()} minik8s-{client_version().removeprefix('v')} {releases.target()}"
+    return f"kind v{kind_version()} minik8s-{RELEASE} {releases.target()}"
 
 
 class InstallOptions(KindFlags):

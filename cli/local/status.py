@@ -51,6 +51,8 @@ def status(options: StatusOptions) -> int:
 def _print_status(cluster: Status) -> None:
     if cluster.processes:
         columns(_process_table(cluster), trim=True)
+    if cluster.releases:
+        print(f"\ncluster {cluster.cluster} runs minik8s {' and '.join(cluster.releases)}")
     if cluster.nodes or cluster.hollow_nodes:
         print()
         columns(_node_table(cluster), trim=True)
@@ -82,11 +84,12 @@ def _process_table(cluster: Status) -> list[list[Any]]:
 
 
 def _node_table(cluster: Status) -> list[list[Any]]:
-    rows: list[list[Any]] = [["NODE", "STATUS", "ADDRESS", "PODS"]]
+    rows: list[list[Any]] = [["NODE", "STATUS", "ADDRESS", "PODS", "VERSION"]]
     for node in cluster.nodes:
-        rows.append([node.name, "Ready" if node.ready else "NotReady", node.address, node.pod_cidr or "-"])
+        state = "Ready" if node.ready else "NotReady"
+        rows.append([node.name, state, node.address, node.pod_cidr or "-", node.version or "-"])
     if cluster.hollow_nodes:
-        rows.append([f"{cluster.hollow_nodes} hollow", f"{cluster.hollow_nodes_ready} Ready", "-", "240.0.0.0/8"])
+        rows.append([f"{cluster.hollow_nodes} hollow", f"{cluster.hollow_nodes_ready} Ready", "-", "240.0.0.0/8", "-"])
     return rows
 
 

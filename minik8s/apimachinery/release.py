@@ -1,9 +1,11 @@
-"""The Kubernetes version whose API is served. ``apiserver.openapi.renew`` updates it."""
+"""The Kubernetes version whose API is served, which ``apiserver.openapi.renew`` updates, and our own release."""
 
 VERSION = "v1.37.0"
 MINOR = int(VERSION.split(".")[1])
-#: The version that our servers and nodes report.
-BUILD = f"{VERSION}+minik8s"
+#: The version in ``pyproject.toml``. The installed metadata would be slow to read, and changes under a running process.
+RELEASE = "0.7.0"
+#: The version that our servers and nodes report. Clients ignore what follows the plus: it is SemVer's build metadata.
+BUILD = f"{VERSION}+minik8s-{RELEASE}"
 #: The metric by which every component reports that version, in Prometheus' text format.
 BUILD_INFO = f"""\
 # HELP kubernetes_build_info Always 1; the labels give the version.

@@ -1,6 +1,6 @@
 """Compares the output that a page shows with what a command printed.
 
-Every line shown must be printed, in the same order. A page may leave out lines. White space, times, addresses and
+Every line shown must be printed, in the same order. A page may leave out lines. White space, times, addresses, our release and
 generated names are removed from both sides first. A comment before the output, which readers do not see, names what
 else may differ::
 
@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 _ALWAYS_VARIES = (
     r"\b\d\d:\d\d:\d\d(\.\d+)?",  # a time of day
+    r"(?<=minik8s[- ])\d+\.\d+\.\d+",  # our release
     r"\b\d+\.\d+\.\d+\.\d+\b",  # an address
     r"(?<![\w.])(\d+(\.\d+)? ?(ms|[smhd]))+\b",  # an age or a duration
     r"-[bcdfghjklmnpqrstvwxz2456789]{5,10}\b|-…",  # a generated suffix, whole or as a trace shortens it

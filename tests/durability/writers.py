@@ -290,6 +290,7 @@ SAME_WRITES |= {"learn start": "up", "learn reset": "up", "learn stop": "down", 
 READ_ONLY = {
     *(
         "status",
+        "clusters",
         "doctor",
         "store check",
         "snapshot ls",

@@ -85,7 +85,8 @@ STEPS = [
 BARE = """
     annotate, api-resources, api-versions, apply, apply edit-last-applied, apply set-last-applied,
     apply view-last-applied, attach, auth can-i, auth reconcile, auth whoami, autoscale, certificate approve,
-    certificate deny, cluster-info, completion, config current-context, config delete-cluster, config delete-context,
+    certificate deny, cluster-info, clusters, completion, config current-context, config delete-cluster,
+    config delete-context,
     config delete-user, config get-clusters, config get-contexts, config get-users, config rename-context, config set,
     config set-cluster, config set-context, config set-credentials, config unset, config use-context, config view,
     cordon, create, create clusterrole, create clusterrolebinding, create configmap, create cronjob, create deployment,

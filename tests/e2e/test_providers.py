@@ -108,6 +108,8 @@ def mac(tmp_path_factory):
         paths = f"{folder}:{macos.environment()['PYTHONPATH']}"
         variables = [f"PYTHONPATH={paths}", *(f'{name}="{value}"' for name, value in engine.variables.items())]
         write_launcher(folder, *enter, f"setpriv --regid={MAC_GROUP} --clear-groups", "env", *variables, sys.executable)
+        (folder / "beside").write_text(f'#!/bin/sh\nexec {" ".join([*enter, "env", *variables])} "$@"\n')
+        (folder / "beside").chmod(0o755)
         yield folder
 
 
@@ -174,6 +176,43 @@ TUTORIALS = [
 @pytest.mark.parametrize("name", TUTORIALS)
 def test_tutorial_runs_on_a_mac_with_docker(mac, name, tmp_path):
     assert "creating cluster default with Docker Compose" in check_tutorial(name, mac, tmp_path)
+
+
+#: Distribution's image cannot be pulled here, so this stands in for it, with Debian's build of the program.
+REGISTRY_IMAGE = f"""
+FROM {compose_stack.BASE}
+COPY docker-registry /bin/registry
+RUN echo '{{version: 0.1, http: {{addr: ":5000"}}, storage: {{filesystem: {{rootdirectory: /var/lib/registry}}}}}}' >/config.yml
+CMD ["/bin/registry", "serve", "/config.yml"]
+"""
+REGISTRY_SCRIPT = """
+cp "$(command -v docker-registry)" registry/; ./beside docker build --quiet --tag=registry:3 registry
+./mk8s up --provider=compose --registry; ./mk8s status; ./mk8s clusters
+name=$(./mk8s get -n kube-public configmap local-registry-hosting -o yaml | grep -om1 'localhost:[0-9]*')
+printf 'FROM scratch\\nCOPY --from=registry:3 /bin/busybox /\\n' | ./beside docker build --quiet --tag=$name/app:1 -
+./beside docker push --quiet $name/app:1; ./beside docker rmi $name/app:1
+./mk8s down; ./mk8s clusters; ./mk8s up
+./mk8s run app --image=$name/app:1 --restart=Never -- /busybox wget -qO- http://$name/v2/_catalog
+retry sh -c './mk8s logs app | grep repositories'
+./mk8s down; ./mk8s up --no-registry; ./mk8s status; ./mk8s get -n kube-public configmaps
+"""
+
+
+@pytest.mark.binary("docker-registry")
+@pytest.mark.parametrize("provider", [pytest.param("compose", marks=compose_stack.MARKS)])
+def test_registry_has_one_name_on_a_mac_with_docker(mac, provider):
+    (mac / "registry").mkdir()
+    (mac / "registry/Dockerfile").write_text(REGISTRY_IMAGE)
+    try:
+        output = shell(mac, REGISTRY_SCRIPT)
+    finally:
+        shell(mac, "./mk8s down --name default --purge")
+    assert re.search(r"\nregistry +\d+ +\S+ +ok ", output), output
+    assert re.search(r"default +running +\d\S+ +[1-9]\S* MB.*default +stopped +\d\S+ +[1-9]\S* MB", output, re.DOTALL)
+    after = output.partition('{"repositories":["app"]}')[2]
+    assert "node-1" in after
+    assert "registry" not in after
+    assert "registry" not in shell(mac, "./beside docker volume ls --quiet")
 
 
 USERS_TEST = """

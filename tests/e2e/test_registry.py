@@ -120,6 +120,9 @@ def test_every_runtime_gains_and_loses_a_registry_while_its_pods_run(user, runti
         url = f"http://{cluster.spec.registry_address}/v2/_catalog"
         eventually(lambda: "copy" in cluster.kubectl("exec", "earlier", "--", "curl", "-sS", url), "it reaches it")
 
+        cluster.mk8s("upgrade")
+        eventually(lambda: "copy" in cluster.kubectl("exec", "earlier", "--", "curl", "-sS", url), "it still does")
+
         cluster.up("--no-registry")
         assert "local-registry-hosting" not in cluster.kubectl("get", "configmaps", "--namespace=kube-public")
         with pytest.raises(httpx.ConnectError):

@@ -17,6 +17,7 @@ from typing import Any
 
 import pytest
 
+from minik8s.apimachinery.release import RELEASE
 from minik8s.componentbase.options import outgoing_address
 from tests.e2e.notes import CLAIM, POD, note
 from tests.e2e.plain_user import as_nobody
@@ -124,8 +125,10 @@ def two_pages_on_port_80(name: str) -> list[dict[str, Any]]:
 
 def test_rootless_cluster_answers_after_an_upgrade(plain: Running) -> None:
     plain.up("--apiservers", "2")
-    plain.mk8s("upgrade")
-    assert "node-1" in plain.kubectl("get", "nodes")
+    assert f"goes from minik8s {RELEASE} to {RELEASE}" in plain.mk8s("upgrade").stdout
+    assert re.search(rf"node-1 .*\+minik8s-{RELEASE}", plain.kubectl("get", "nodes"))
+    assert plain.status()["releases"] == [RELEASE]
+    assert re.search(rf"plain +running +{RELEASE} +[1-9]\S* MB", plain.mk8s("clusters").stdout)
 
 
 def test_up_of_a_running_rootless_cluster_keeps_the_ports_of_an_addon_that_is_off(plain: Running, tmp_path: Path):

@@ -6,6 +6,7 @@ supervisor that hangs or is gone, and halfway through an upgrade.
 
 import re
 import signal
+from collections.abc import Iterable
 from pathlib import Path
 
 import orjson
@@ -14,8 +15,6 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.util.host import system
 
-#: The version in ``pyproject.toml``. The installed metadata would be slow to read, and changes under a running process.
-CURRENT = "0.7.0"
 #: The oldest release from which a running cluster is upgraded.
 PREVIOUS = "0.7.0"
 
@@ -26,6 +25,19 @@ def is_too_old(release: str) -> bool:
 
 def _numbers(release: str) -> list[int]:
     return [int(number) for number in re.findall(r"\d+", release)[:3]]
+
+
+def in_order(releases: Iterable[str]) -> list[str]:
+    """Return each of the releases once, the oldest first."""
+    return sorted(set(releases), key=_numbers)
+
+
+def running(home: Home) -> list[str]:
+    """Return the releases of a supervised cluster's running components."""
+    names = set(home.processes_recorded()) - {"supervisor", "guard"}
+    records = list(filter(None, (pidfile.running(home, name) for name in names)))
+    unrecorded = "0.6.0 or older" if runs_too_old(home) else "0.7.0"  # stored by <= 0.7.0
+    return in_order(record.release or unrecorded for record in records)
 
 
 def runs_too_old(home: Home) -> bool:

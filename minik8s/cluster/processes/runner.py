@@ -11,8 +11,9 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
+from minik8s.apimachinery.release import RELEASE
 from minik8s.cluster.planning.parts import REST
-from minik8s.cluster.processes import guard, releases, zygote
+from minik8s.cluster.processes import guard, zygote
 from minik8s.cluster.processes.handle import Handle
 from minik8s.cluster.processes.handover import Successor
 from minik8s.cluster.processes.managed import GRACE, ManagedProcess
@@ -182,7 +183,7 @@ class Runner:
 
     def record(self, entry: ManagedProcess, pid: int) -> None:
         """Write the pid file from which a later supervisor adopts the process."""
-        record = pidfile.Record(pid, system.start_time(pid), release=releases.CURRENT)
+        record = pidfile.Record(pid, system.start_time(pid), release=RELEASE)
         record.restarts = entry.restarts
         record.last_exit = entry.last_exit
         record.command = entry.command

@@ -26,9 +26,11 @@ from pathlib import Path
 
 import orjson
 
+from minik8s.apimachinery.release import RELEASE
 from minik8s.cluster.planning.parts import API, REST, STORE, Process
 from minik8s.cluster.processes.loadedcode import LoadedCode
 from minik8s.cluster.processes.terminal import Terminal
+from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import clock, debugging
@@ -323,6 +325,9 @@ def _main(arguments: str) -> int:
     module = _MOVED.get(fields["module"], fields["module"])
     process = Process(**fields | {"module": module, "flags": tuple(fields["flags"])})
     set_title(process.module, process.name)
+    pid_file = Path(log).parent.parent / "run" / f"{process.name}.pid"
+    if (record := pidfile.load(pid_file)) and record.pid == os.getpid() and record.release != RELEASE:
+        pidfile.save(pid_file, replace(record, release=RELEASE))  # the code has changed under the supervisor
     return _run_component(process, Path(log), gate, predecessor)
 
 

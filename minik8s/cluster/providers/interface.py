@@ -178,6 +178,14 @@ class Handle(ABC):
     def runs_too_old_release(self) -> bool:
         """Return whether a running component is of a release from which this one cannot take over."""
 
+    @abstractmethod
+    def running_releases(self) -> list[str]:
+        """Return the releases of minik8s that the running components are of, the oldest first."""
+
+    @abstractmethod
+    def size_on_disk(self) -> int:
+        """Return the bytes that a purge would free. The cluster need not run."""
+
     def require_running(self) -> None:
         if not self.is_running():
             raise ClusterError(f"cluster {self.home.name} is not running; start it with: {self.start_command}")

@@ -5,7 +5,7 @@ one of its directories: the cluster keeps data there, but never unmounts it or d
 and the ports are in the spec. Names here are relative to the cluster's directory.
 
 ``.inventory.json`` holds what cannot be seen later: the files that were there before the cluster, the user's mounts,
-and the directory's inode, which a copy does not share.
+the directory's inode, which a copy does not share, and the release that last started the cluster.
 """
 
 import contextlib
@@ -20,6 +20,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from minik8s.apimachinery.release import RELEASE
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import INVENTORY, MARKS, Home
@@ -29,6 +30,8 @@ from minik8s.util.linux import sharedmemory, syscalls
 
 #: The name of a state file, within that of its spare, damaged or half-written copy.
 _COPY = re.compile(r"\.(.+)\.\d+|(.+)\.(?:spare|damaged|lock)")
+#: The unit of ``st_blocks``.
+_BLOCK_BYTES = 512
 
 
 class Kind(enum.Enum):
@@ -93,7 +96,7 @@ def classify(name: str) -> tuple[Kind, bool]:
     return Kind.FOLDER, False
 
 
-def record(home: Home) -> None:
+def record(home: Home, *, is_start: bool = True) -> None:
     """Create the cluster's directory, or update its record. Call before anything else is created there."""
     found = _read_record(home).get("found", [])
     if home.path.is_dir() and not home.is_marked():
@@ -104,8 +107,15 @@ def record(home: Home) -> None:
     home.create()
     mounts = Inventory(home).users_mounts() if (home.path / "nodes").exists() or (home.path / "etcd").exists() else []
     content = {"inode": home.path.stat().st_ino, "found": found, "mounts": mounts}
+    for release in [RELEASE] if is_start else last_releases(home):
+        content["release"] = release
     if content != _read_record(home):
         statefile.write(home.path / INVENTORY, json.dumps(content).encode(), durable=bool(found or mounts))
+
+
+def last_releases(home: Home) -> list[str]:
+    """Return the release that last started the cluster; none if that was 0.7.0 or older, which drop the field."""
+    return [release] if (release := _read_record(home).get("release")) else []
 
 
 def _read_record(home: Home) -> dict[str, Any]:
@@ -166,6 +176,19 @@ class Inventory:
                     f"{path} is empty, and a disk was mounted there: mount it again, or remove that directory "
                     "to go on without its data"
                 )
+
+    def size(self) -> int:
+        """Return the bytes on disk, also behind the user's links, without what pods have mounted or clusters share."""
+        skipped = {str(point) for name, point in self._mounts() if classify(name) == (Kind.RUNTIME, True)}
+        blocks = {}  # by inode, for hard links
+        for top in (self._root, *self.links.values()):
+            for folder, directories, files in os.walk(top):
+                directories[:] = [name for name in directories if f"{folder}/{name}" not in skipped]
+                for path in {f"{folder}/{name}" for name in (*directories, *files)} - skipped:
+                    with contextlib.suppress(FileNotFoundError):  # the cluster runs
+                        status = os.lstat(path)
+                        blocks[status.st_dev, status.st_ino] = status.st_blocks
+        return sum(blocks.values()) * _BLOCK_BYTES
 
     # -- mounts --
 

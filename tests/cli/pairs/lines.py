@@ -64,9 +64,9 @@ NOT_COMPARED = {
     "completion": "it has no flags, and prints a script of our own",
     **dict.fromkeys(
         (
-            "backup", "dashboard", "dev", "doctor", "down", "envtest", "federation", "image", "join", "kill", "kind",
-            "learn", "node", "operator", "partition", "pause", "resume", "rotate-ca", "scenario", "snapshot", "status",
-            "store", "test", "token", "trace", "up", "upgrade", "why", "with",
+            "backup", "clusters", "dashboard", "dev", "doctor", "down", "envtest", "federation", "image", "join", "kill",
+            "kind", "learn", "node", "operator", "partition", "pause", "resume", "rotate-ca", "scenario", "snapshot",
+            "status", "store", "test", "token", "trace", "up", "upgrade", "why", "with",
         ),
         "kubectl has no such command",
     ),

@@ -57,10 +57,10 @@ def flags(command):
 
 
 def test_the_services_are_the_plans_components():
-    assert set(map(planned_name, SERVICES)) == {*planned_processes(), "pki", "admin"}
+    assert set(map(planned_name, SERVICES)) == {*planned_processes(), "pki", "admin", "registry"}
 
 
-@pytest.mark.parametrize("service", sorted(SERVICES.keys() - {"pki", "admin"}))
+@pytest.mark.parametrize("service", sorted(SERVICES.keys() - {"pki", "admin", "registry"}))
 def test_a_service_has_the_plans_flags(service):
     process = planned_processes()[planned_name(service)]
     command = SERVICES[service]["command"].rpartition(" -- ")[2]

@@ -11,6 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from minik8s.apimachinery.release import RELEASE
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.operations.lifecycle.upgrade import upgrade
@@ -54,18 +55,18 @@ def component(home, handled="", release="", command=_OURS):
 
 
 def test_the_current_release_is_the_projects_version():
-    assert tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"] == releases.CURRENT
+    assert tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"] == RELEASE
 
 
 def test_the_supervisor_records_its_release(home):
     with component(home) as record:
         Runner(home, Mock(), [], Mock()).record(ManagedProcess("scheduler", None), record.pid)
-        assert pidfile.running(home, "scheduler").release == releases.CURRENT
+        assert pidfile.running(home, "scheduler").release == RELEASE
 
 
 @pytest.mark.parametrize(
     ("release", "is_too_old"),
-    [("0.6.12", True), (releases.PREVIOUS, False), (releases.CURRENT, False), ("0.100.0.dev1", False)],
+    [("0.6.12", True), (releases.PREVIOUS, False), (RELEASE, False), ("0.100.0.dev1", False)],
 )
 def test_a_recorded_release_counts_while_its_process_runs(home, release, is_too_old):
     with component(home, "SIGTERM", release):
@@ -99,7 +100,7 @@ def test_compose_asks_each_of_our_images_once():
     containers |= {"grafana": container("other", []), "node-1": container("0.5.0", ours, "exited")}
     project = Mock(containers=lambda: containers, execute=lambda each, *_: f"{each['Image']}\n".encode())
     provider = Mock(stack=Stack(project, "", is_clone=False))
-    assert provider.stack.running_releases() == ["0.7.0\n"]
+    assert provider.stack.running_releases() == ["0.7.0"]
     containers["apiserver-0"] = container("0.6.0", ours)
     assert ComposeProvider.runs_too_old_release(provider)
 

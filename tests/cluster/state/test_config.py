@@ -21,7 +21,8 @@ STORED = {
 
 
 def test_every_stored_key_has_one_attribute():
-    config = ClusterConfig.load(STORED)
+    later = {"registry": True, "registry-host": "kind-registry", "registry-program": "/bin/registry"}
+    config = ClusterConfig.load(STORED | later)
     assert config.given() == set(ClusterConfig.__annotations__) - {"unknown"}
     assert config.published == [PortMapping("tcp", "127.0.0.1", 8080, "a", 80)]
     assert (config.node_names, config.store_address, config.joined.seed_address) == (["a"], "192.0.2.1", "192.0.2.1")
@@ -60,7 +61,12 @@ def test_a_default_is_not_stored():
     del config.subnet
     del config.pod_subnet
     defaults = {name: value for name in ClusterConfig.__annotations__ if (value := getattr(config, name))}
-    assert defaults == {"proxy_mode": "iptables", "validity": 365 * 86_400, "ingress_stand_in": True}
+    assert defaults == {
+        "proxy_mode": "iptables",
+        "validity": 365 * 86_400,
+        "ingress_stand_in": True,
+        "registry_host": "localhost",
+    }
     assert config.save() == {}
 
 

@@ -1,6 +1,7 @@
 """``mk8s status``: every process with its pid, port, health and memory, and the nodes as the API server sees them."""
 
 import asyncio
+import contextlib
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -43,6 +44,7 @@ class NodeRow:
     ready: bool
     address: str
     pod_cidr: str
+    version: str = ""
 
 
 @dataclass
@@ -50,6 +52,8 @@ class Status:
     cluster: str
     folder: str
     kubeconfig: str
+    #: The releases of minik8s that this machine's components are of; several halfway through an upgrade.
+    releases: list[str] = field(default_factory=list)
     processes: list[Row] = field(default_factory=list)
     nodes: list[NodeRow] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
@@ -127,6 +131,8 @@ async def collect(home: Home) -> Status:
         return report
 
     report.processes = await provider.components.health(_faults(home, report), report.problems)
+    with contextlib.suppress(ClusterError):  # a container is crashing, which its row shows
+        report.releases = provider.running_releases()
     is_api_reachable = LOAD_BALANCER not in report.paused and not set(spec.api_names) <= set(report.paused)
     if is_api_reachable:
         report.nodes = await _nodes(provider, report)
@@ -256,5 +262,6 @@ async def _nodes(provider: Handle, report: Status) -> list[NodeRow]:
         addresses = node.get("status", {}).get("addresses") or []
         address = next((entry["address"] for entry in addresses if entry["type"] == "InternalIP"), "")
         pod_cidrs = ",".join(node.get("spec", {}).get("podCIDRs") or [])
-        rows.append(NodeRow(node["metadata"]["name"], is_ready(node), address, pod_cidrs))
+        version = node.get("status", {}).get("nodeInfo", {}).get("kubeletVersion", "")
+        rows.append(NodeRow(node["metadata"]["name"], is_ready(node), address, pod_cidrs, version))
     return rows

@@ -137,7 +137,7 @@ def _take_down(home: Home, progress: Progress, grace_period: float | None, *, pu
         _purge(home, progress)
     elif was_running and home.exists() and not origin.former(home.path):
         with contextlib.suppress(OSError):  # a full disk must not fail the shutdown
-            inventory.record(home)  # the user may have mounted a disk since `up`
+            inventory.record(home, is_start=False)  # the user may have mounted a disk since `up`
         layerholds.hold(home.path / layout.CLUSTER_LAYERS)  # a node with its own file system makes no leases
     if was_interrupted:
         raise StopInterrupted

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 
-from minik8s.apimachinery.release import BUILD
+from minik8s.apimachinery.release import BUILD, RELEASE
 from minik8s.cluster import ClusterError
 from minik8s.cluster.migrations import Stage
 from minik8s.cluster.operations import migrating
@@ -49,14 +49,16 @@ def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = F
             *_follow_ups(provider, progress),
             *(_verification(provider.spec, journal, progress) if verifies else ()),
         ]
-        runner.run(phases, journal, progress, dry_run=dry_run, checks=[partial(_check, provider)])
+        runner.run(phases, journal, progress, dry_run=dry_run, checks=[partial(_check, provider, progress)])
 
 
-def _check(provider: Handle) -> None:
+def _check(provider: Handle, progress: Progress) -> None:
     if not provider.is_running():
         raise ClusterError(f"cluster {provider.home.name} is not running: {provider.start_command} starts this version")
     if full_disk := disk.problem(provider.home):  # new processes could not start
         raise ClusterError(f"nothing was upgraded: {full_disk}")
+    running = " and ".join(provider.running_releases()) or "none"
+    progress.done(f"cluster {provider.home.name} goes from minik8s {running} to {RELEASE}")
 
 
 def _preparation(provider: Lifecycle, journal: Journal, progress: Progress) -> Phase:

@@ -5,7 +5,9 @@
 
 import os
 from pathlib import Path
+from typing import Any
 
+from minik8s.cluster.providers.compose.containers import PROJECT
 from minik8s.cluster.providers.compose.project import Container, Project, mount_at
 from minik8s.cluster.providers.usage import Kind, Room, Usage, Use
 from minik8s.util.host import ballast
@@ -53,11 +55,22 @@ def _data_directories(project: Project, admin: Container, members: list[Containe
     return [Path(f"/proc/{parent}/root{mount_at(member, '/data')['Source']}") for member in members]
 
 
-def _images_size(project: Project) -> int:
-    with project.engine() as api:  # its df() would also measure every volume of the user's
-        response = api.get(
-            f"{api.base_url}/v{api.api_version}/system/df", params={"type": "image"}, timeout=api.timeout
-        )
+def volumes_size(project: Project) -> int:
+    """Return the bytes in a project's volumes, by the engine's measurement, which needs no running container."""
+    sizes = _engine_usage(project, "volume")
+    volumes = (sizes.get("VolumeUsage") or {}).get("Items") or sizes.get("Volumes") or ()  # before API 1.52
+    own = (volume for volume in volumes if (volume.get("Labels") or {}).get(PROJECT) == project.name)
+    return sum(max(volume["UsageData"]["Size"], 0) for volume in own)
+
+
+def _engine_usage(project: Project, kind: str) -> dict[str, Any]:
+    with project.engine() as api:  # its df() would measure every kind
+        url = f"{api.base_url}/v{api.api_version}/system/df"
+        response = api.get(url, params={"type": kind, "verbose": "true"}, timeout=api.timeout)
     response.raise_for_status()  # an OSError
-    sizes = response.json()
+    return dict(response.json())
+
+
+def _images_size(project: Project) -> int:
+    sizes = _engine_usage(project, "image")
     return int((sizes.get("ImageUsage") or {}).get("TotalSize") or sizes.get("LayersSize") or 0)  # before API 1.52

@@ -20,7 +20,7 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.processes import releases
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import rollout
-from minik8s.cluster.providers.compose import files, kubeconfig, parts, provision, start, toolbox
+from minik8s.cluster.providers.compose import disk, files, kubeconfig, parts, provision, start, toolbox
 from minik8s.cluster.providers.compose.containers import SERVICE
 from minik8s.cluster.providers.compose.edits import CommandEdits
 from minik8s.cluster.providers.compose.project import Project, environment_of, variables_of
@@ -126,6 +126,12 @@ class ComposeProvider(Provider):
     def runs_too_old_release(self) -> bool:
         return any(map(releases.is_too_old, self.stack.running_releases()))
 
+    def running_releases(self) -> list[str]:
+        return releases.in_order(self.stack.running_releases())
+
+    def size_on_disk(self) -> int:
+        return disk.volumes_size(self.project) + inventory.Inventory(self.home).size()
+
     def answers_at(self, address: str, port: int) -> bool:
         """Return whether a running container on the cluster's network has this address, or publishes the port there."""
         with self.project.engine() as api:
@@ -209,6 +215,8 @@ class ComposeProvider(Provider):
             asyncio.run(rollout.await_healthy(name, probe, f"mk8s logs {name}", progress, timeout))
             progress.done(f"{name} runs {self.project.variables['MK8S_IMAGE']}")
         self.project.compose("up", "--detach", "--no-recreate", "--wait")
+        if not self.is_clone:
+            inventory.record(self.home)
 
     def edits(self, facts: dict[str, Any], progress: Progress) -> Edits:
         return CommandEdits(self.project, facts, progress, is_clone=self.is_clone)

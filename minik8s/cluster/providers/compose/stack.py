@@ -45,7 +45,8 @@ class Stack:
         for name, container in self.containers().items():
             if state_of(container) == RUNNING and (name == "admin" or "MK8S_HOME" in environment_of(container)):
                 by_image.setdefault(container["Image"], container)
-        return [self.project.execute(each, "python", "-c", _PRINT_RELEASE).decode() for each in by_image.values()]
+        outputs = (self.project.execute(each, "python", "-c", _PRINT_RELEASE) for each in by_image.values())
+        return [output.decode().strip() for output in outputs]
 
     def alive(self, component: str) -> Container:
         container = self.containers().get(component)

@@ -13,7 +13,7 @@ from minik8s.cluster.providers import teardown
 from minik8s.cluster.providers.interface import Launch, Provider, Startup
 from minik8s.cluster.providers.rollout import await_healthy
 from minik8s.cluster.providers.supervisor import parts, provision
-from minik8s.cluster.state import pidfile
+from minik8s.cluster.state import inventory, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Rootless
@@ -46,6 +46,12 @@ class SupervisedProvider(Provider):
 
     def runs_too_old_release(self) -> bool:
         return releases.runs_too_old(self.home)
+
+    def running_releases(self) -> list[str]:
+        return releases.running(self.home)
+
+    def size_on_disk(self) -> int:
+        return inventory.Inventory(self.home).size()
 
     def in_network[T](self, work: Callable[[], T]) -> T:
         if not isinstance(self.spec.network, Rootless) or not self.is_running():

@@ -82,7 +82,7 @@ def test_symlink_named_kubeconfig_is_not_followed(tmp_path: Path) -> None:
 def test_small_compose_override_has_one_of_each_component() -> None:
     services = yaml.safe_load((REPOSITORY / "docker-compose.yml").read_text())["services"]
     changes = yaml.safe_load((REPOSITORY / "small.yml").read_text())["services"]
-    left = {name for name in services if "profiles" not in changes.get(name, {})}
+    left = {name for name in services if "profiles" not in services[name] | changes.get(name, {})}
     assert set(changes) <= set(services)
     assert left == {
         *("pki", "admin", "etcd-0", "apiserver-0", "scheduler-0", "controllers-0", "node-1", "node-1-proxy"),
@@ -93,6 +93,7 @@ def test_small_compose_override_has_one_of_each_component() -> None:
 def test_source_override_mounts_every_package_into_every_service():
     services = yaml.safe_load((REPOSITORY / "docker-compose.yml").read_text())["services"]
     changes = yaml.safe_load((REPOSITORY / "source.yml").read_text())["services"]
+    del services["registry"]  # which runs none of our code
     mounts = {f"./{name}:/source/{name}:ro" for name in ("minik8s", *TOP_LEVEL)}
     assert {name: set(change["volumes"]) for name, change in changes.items()} == dict.fromkeys(services, mounts)
 

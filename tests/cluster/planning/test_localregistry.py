@@ -1,0 +1,34 @@
+"""Which clusters may have a registry. ``tests/e2e/test_registry.py`` runs one."""
+
+import pytest
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host import distribution
+from minik8s.cluster.providers.supervisor import provision
+from minik8s.cluster.state.config import ClusterConfig
+from minik8s.cluster.state.spec import Spec
+
+
+@pytest.mark.parametrize(
+    ("settings", "cause"),
+    [
+        ({"machines": True}, "other machines"),
+        ({"layout": "kubeadm"}, "--layout kubeadm"),
+        ({"upstream": {"kubelet": "/bin/kubelet"}}, "upstream's kubelet"),
+        ({}, "install Debian's package docker-registry"),
+    ],
+)
+def test_a_registry_that_cannot_be_served_is_refused_with_the_way_out(settings, cause):
+    spec = Spec("shop", config=ClusterConfig(registry=True, **settings))
+    with pytest.raises(ClusterError, match=f"{cause}.*mk8s up --name shop --no-registry"):
+        provision._check_registry(spec)
+
+
+def test_another_program_of_the_same_name_is_not_taken_for_distribution(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    program = tmp_path / "registry"
+    program.write_text("#!/bin/sh\necho registry 1.0\n")
+    program.chmod(0o755)
+    assert distribution.find() == ""
+    program.write_text("#!/bin/sh\necho registry github.com/distribution/distribution/v3 3.0.0\n")
+    assert distribution.find(previous=str(tmp_path / "removed")) == str(program)
