@@ -50,8 +50,9 @@ def test_each_compose_service_mounts_only_its_own_directory(written: Path) -> No
     """The directory also holds every file that the service's command names."""
     made = dict(volume.split(":") for volume in SERVICES["pki"]["volumes"])
     assert "volumes" not in SERVICES["apiserver-lb"]
+    assert SERVICES["registry"]["volumes"] == ["registry:/var/lib/registry"]
     for name, service in SERVICES.items():
-        if name in ("pki", "apiserver-lb"):
+        if name in ("pki", "apiserver-lb", "registry"):
             continue
         at = {volume.split(":")[0]: volume.split(":")[1:] for volume in service["volumes"]}
         if name == "admin":  # it keeps this volume from being pruned, and its engine's socket opens it anyway

@@ -26,7 +26,8 @@ def own_ports(spec: Spec) -> list[int]:
     """Return the machine's TCP ports that nodes and pods reach whatever its firewall says.
 
     These are the ports of the cluster's processes, except those of its store, which only this machine's API servers
-    use, and of its registry. An external store at the machine's address counts, because the API server may run in a node.
+    use, and of its registry. An external store at the machine's address counts, because the API server may run in a
+    node.
     """
     store = {f"{member}/{use}" for member in spec.members for use in ("client", "peer")}
     ports = {port for endpoint, port in spec.ports.items() if endpoint not in (*store, REGISTRY)}
