@@ -245,8 +245,10 @@ class Kubelet:
         return LocalRegistry(self.runtime, self.pods, name, server, self.options.node_ips[0])
 
     async def _prepare_sandbox(self, sandbox: str) -> None:
-        for addition in filter(None, (self._balancers, self._registry)):
-            await addition.add(sandbox)
+        if self._balancers is not None:
+            await self._balancers.add(sandbox)
+        if self._registry is not None:
+            await self._registry.add(sandbox)
 
     def _new_route_syncer(self) -> RouteSyncer | None:
         if self.options.disable_default_cni or not netns.can_configure():

@@ -39,7 +39,6 @@ class NodeSettings:
     ips: list[str]
     layout: Layout
     dns: ClusterDns = field(default_factory=ClusterDns)
-    extra_hosts: str = ""  # lines for the /etc/hosts of each pod that has its own network
     memory_capacity: int = 1
     allocatable: dict[str, str] = field(default_factory=dict)
     pids_limit: int = 0  # per pod; 0 means unlimited
@@ -53,6 +52,7 @@ class NodeSettings:
     grants_network_rights: bool = True  # the capabilities of a hostNetwork pod apply to the node's network
     #: Whether the runtime gives an address to each pod that is not on the host network, and can report it now.
     knows_addresses: Callable[[], bool] = lambda: False
+    extra_hosts: str = ""  # lines for the /etc/hosts of each pod that has its own network
 
 
 def sandbox_config(pod: v1.Pod, node: NodeSettings, attempt: int) -> PodSandboxConfig:

@@ -51,7 +51,7 @@ class KindCluster(ClusterConfigFile):
         self._folder = Path.cwd()  # kind resolves a relative hostPath from there
 
     def create(self, progress: Progress, *, provider: str = "", registry: str = "", retain: bool = False) -> Home:
-        """Start the cluster. If that fails remove it, unless ``retain``. ``registry`` is its own's ``host:port``."""
+        """Start the cluster. If that fails remove it, unless ``retain``. Its ``registry`` gets that ``host:port``."""
         home = _home(self.name)
         home.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # Or the second of two commands could fail, and remove the first one's cluster.
