@@ -37,10 +37,11 @@ from minik8s.images.manifest import (
 from minik8s.images.platforms import INDEXES, MANIFESTS, choose_entry, find_manifest, platform_of
 from minik8s.images.references import InvalidReference, parse
 from minik8s.images.streams import open_stream
-from minik8s.images.tarentries import Member
+from minik8s.images.tarentries import open_tar
 from minik8s.util.formats import gostructs
 
 _MAX_ENTRIES = 100_000
+_MAX_NAMES = 32 << 20  # bytes of all names and link targets
 _MAX_LINKS = 10
 _CHUNK = 1 << 20  # bytes
 _IN_LAYOUT = re.compile(r"(index|manifest)\.json|blobs/sha256/[0-9a-f]{64}")
@@ -93,17 +94,19 @@ class Tar:
         self._ranges: dict[str, tuple[int, int]] = {}
         self._links: dict[str, str] = {}
         try:
-            with tarfile.open(path, "r:", tarinfo=Member) as archive:
+            with open(path, "rb") as file, open_tar(file) as archive:
                 self._read(archive)
         except (tarfile.TarError, ValueError, EOFError) as error:
             raise InvalidImage(f"truncated or invalid tar archive: {error}") from None
 
     def _read(self, archive: tarfile.TarFile) -> None:
-        for _ in range(_MAX_ENTRIES):
-            member = archive.next()
-            if member is None:
-                return
-            archive.members.clear()  # type: ignore[attr-defined]  # it would keep every entry until the end
+        name_bytes = 0
+        for count, member in enumerate(archive, 1):
+            if count > _MAX_ENTRIES:
+                raise InvalidImage(f"it has more than {_MAX_ENTRIES} entries")
+            name_bytes += len(os.fsencode(member.name + member.linkname))
+            if name_bytes > _MAX_NAMES:
+                raise InvalidImage(f"its entries' names together exceed the limit of {_MAX_NAMES >> 20} MiB")
             name = posixpath.normpath(member.name)
             if member.issym():  # Docker writes a layer that two images share once
                 self._links[name] = posixpath.normpath(posixpath.join(posixpath.dirname(name), member.linkname))
@@ -111,7 +114,6 @@ class Tar:
                 self._links[name] = posixpath.normpath(member.linkname)
             elif member.isreg() and not member.issparse():
                 self._ranges[name] = member.offset_data, member.size
-        raise InvalidImage(f"it has more than {_MAX_ENTRIES} entries")
 
     def open(self, name: str) -> tuple[int, int, int] | None:
         file = self._resolve(name)

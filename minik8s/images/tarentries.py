@@ -1,4 +1,7 @@
-"""Reads the entries of a tar archive by the rules of Go's ``archive/tar``."""
+"""Reads the tar archives of images, layers and backups, by the rules of Go's ``archive/tar`` and in bounded memory.
+
+``docs/reference/files.md`` states the limits.
+"""
 
 import os
 import re
@@ -19,7 +22,18 @@ _EMPTY_TYPES = (tarfile.DIRTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE, tarfile.CHRTY
 _PAX_RECORD = re.compile(rb"([0-9]+) ([^=\0]+)=")
 _INTEGER = re.compile(r"[-+]?[0-9]+")
 _SPARSE = "GNU.sparse."
-_MAX_HEADER = 1 << 20  # bytes
+#: The bytes of the headers that extend one entry, and likewise of its sparse map.
+MAX_HEADER = 1 << 20
+#: The bytes of a name or of a link's target: Linux's PATH_MAX.
+MAX_PATH = 4096
+
+
+def open_tar(file: Any, *, is_seekable: bool = True) -> tarfile.TarFile:
+    """Open the uncompressed tar in ``file`` for one pass. It keeps no entry that it has passed.
+
+    Reading raises ``tarfile.TarError`` for a damaged archive, and for one that exceeds a limit.
+    """
+    return tarfile.open(fileobj=file, mode="r:" if is_seekable else "r|", tarinfo=Member, stream=True)  # type: ignore[call-overload]
 
 
 class Member(tarfile.TarInfo):
@@ -38,6 +52,8 @@ class Member(tarfile.TarInfo):
         while True:
             block = _read_header(file)
             member = cls._from_header(block)
+            if member.type in _PAX_TYPES or member.type in _LONG_TYPES:  # any number of these may follow each other
+                _require_small(file.tell() - tarfile.BLOCKSIZE - offset + member.size)
             if member.type == tarfile.XGLTYPE:  # it applies to no entry
                 _pax_records(_read_extension(file, member.size))
                 records = {}
@@ -60,6 +76,9 @@ class Member(tarfile.TarInfo):
         stored = (
             _read_sparse_map(file, member, block) if records or member.type == tarfile.GNUTYPE_SPARSE else member.size
         )
+        if records or long_names:
+            _require_short(member.name)
+            _require_short(member.linkname)
         member.offset = offset
         member.offset_data = file.tell()
         archive.offset = member.offset_data + stored + padding
@@ -155,13 +174,17 @@ def _read_extension(file: IO[bytes], size: int) -> bytes:
     """Return the data of a header that describes the next entry."""
     if size < 0:
         raise _invalid("a negative size")
-    _require_small(size)
     return _read(file, size + -size % tarfile.BLOCKSIZE)[:size]
 
 
 def _require_small(size: int) -> None:
-    if size > _MAX_HEADER:
-        raise ValueError(f"the layer has a header of {size} bytes, larger than {_MAX_HEADER}")
+    if size > MAX_HEADER:
+        raise tarfile.ReadError(f"an entry's headers are larger than the limit of {MAX_HEADER >> 20} MiB")
+
+
+def _require_short(path: str) -> None:
+    if (size := len(os.fsencode(path))) > MAX_PATH:
+        raise tarfile.ReadError(f"the path {path[:40]!r}... is too long: {size:,} bytes, and the limit is {MAX_PATH:,}")
 
 
 def _pax_records(data: bytes) -> dict[str, str]:

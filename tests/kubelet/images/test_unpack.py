@@ -11,8 +11,10 @@ import tarfile
 import pytest
 
 from minik8s.images import streams
-from minik8s.kubelet.cri.native.imagestore import unpack
+from minik8s.images.tarentries import open_tar
+from minik8s.kubelet.cri.native.imagestore import parents, unpack
 from tests.kubelet.images.registry_server import digest_of
+from tests.security.growth import superlinear
 
 DATA = os.urandom(300_000) + bytes(900_000)
 PACKED = gzip.compress(DATA, compresslevel=1)
@@ -86,8 +88,8 @@ def pax(records, kind=tarfile.XHDTYPE):
 
 
 def names_in(data):
-    with tarfile.open(fileobj=io.BytesIO(data), mode="r:", tarinfo=unpack.Member) as archive:
-        return archive.getnames()
+    with open_tar(io.BytesIO(data)) as archive:
+        return [member.name for member in archive]
 
 
 NAMES = {
@@ -129,3 +131,14 @@ INVALID = {
 def test_what_go_refuses_is_refused(case):
     with pytest.raises(tarfile.ReadError, match="invalid tar header"):
         names_in(header("first") + INVALID[case] + header("next"))
+
+
+def test_omitted_parents_cost_in_proportion_to_their_depth(tmp_path):
+    def work(depth):
+        top, base = tmp_path / f"top-{depth}", tmp_path / f"base-{depth}"
+        for layer in (top, base):
+            (layer / ("d/" * depth)).mkdir(parents=True)
+        omitted = frozenset("/d" * level for level in range(1, depth + 1))
+        return lambda: parents.corrections([parents.UnpackedLayer(top, omitted), parents.UnpackedLayer(base)])
+
+    assert superlinear(work, 40) == []

@@ -13,7 +13,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.kubelet.cri.native.imagestore import deletions
 from minik8s.kubelet.cri.native.imagestore.owners import OWNER_XATTRS
 
 _OPAQUE = ("trusted.overlay.opaque", "user.overlay.opaque")
@@ -35,11 +34,12 @@ def corrections(layers: Sequence[UnpackedLayer]) -> dict[str, Path]:
     has the right attributes. It is empty if nothing needs correcting.
     """
     sources: dict[str, Path] = {}
+    lookups = [_Lookup(layer) for layer in layers]
     for path in {path for layer in layers[:-1] for path in layer.implicit}:
-        visible, intended = _copies(layers, path)
+        visible, intended = _copies(lookups, path)
         if visible and intended and _attributes(visible) != _attributes(intended):
             while path != "/" and path not in sources:  # the new layer's parents must not hide anything either
-                visible, intended = _copies(layers, path)
+                visible, intended = _copies(lookups, path)
                 assert visible is not None
                 sources[path] = intended or visible
                 path = posixpath.dirname(path)
@@ -61,41 +61,55 @@ def write(directory: Path, corrected: dict[str, Path]) -> None:
         os.utime(target, ns=(info.st_atime_ns, info.st_mtime_ns))
 
 
-def _copies(layers: Sequence[UnpackedLayer], path: str) -> tuple[Path | None, Path | None]:
-    """Look up the directory ``path`` in ``layers`` (topmost first) and return two of its unpacked copies, each None if
+def _copies(lookups: Sequence[_Lookup], path: str) -> tuple[Path | None, Path | None]:
+    """Look up the directory ``path`` in the layers (topmost first) and return two of its unpacked copies, each None if
     absent.
 
     The first is the topmost copy, whose attributes overlayfs shows. The second is the topmost copy that had its own
     entry in a layer's archive, and so has the intended attributes.
     """
     visible = None
-    for layer in layers:
-        copy, hides_lower = _look_up(layer.directory, path)
+    for lookup in lookups:
+        layer = lookup.layer
+        copy, hides_lower = lookup.find(path)
         visible = visible or copy
         if copy and path not in layer.implicit:
             return visible, copy
-        is_deleted = path in layer.deleted and not copy
-        if hides_lower or is_deleted or deletions.is_below(path, layer.deleted):
+        if hides_lower:
             break
     return visible, None
 
 
-def _look_up(current: Path, path: str) -> tuple[Path | None, bool]:
-    """Look up the directory ``path`` in the layer unpacked at ``current``, without following symlinks.
+class _Lookup:
+    """Looks directories up in one layer, without following symlinks. Each directory on the way is read once."""
 
-    Return the directory (None if the layer has none there), and whether the layer hides that path in lower layers,
-    by an opaque parent, a whiteout or a non-directory.
-    """
-    opaque = False
-    for depth, name in enumerate(path.strip("/").split("/")):
-        try:
-            opaque = opaque or (depth > 0 and any(xattr in _OPAQUE for xattr in _xattr_names(current)))
-            current /= name
-            if not stat.S_ISDIR(current.lstat().st_mode):  # a file, a symlink or a whiteout
-                return None, True
-        except FileNotFoundError:
-            return None, opaque
-    return current, opaque
+    def __init__(self, layer: UnpackedLayer) -> None:
+        self.layer = layer
+        self._found: dict[str, tuple[str | None, bool]] = {"": (str(layer.directory), False)}
+
+    def find(self, path: str) -> tuple[Path | None, bool]:
+        """Return the directory ``path`` (None if the layer has none there), and whether the layer hides that path in
+        lower layers, by an opaque or deleted parent, a whiteout or a non-directory.
+        """
+        names = []
+        while path not in self._found:
+            path, _, name = path.rpartition("/")
+            names.append(name)
+        directory, hides = self._found[path]
+        while directory and names:
+            is_opaque = path in self.layer.deleted or any(xattr in _OPAQUE for xattr in _xattr_names(directory))
+            hides = hides or (path != "" and is_opaque)
+            path = f"{path}/{names.pop()}"
+            directory = f"{self.layer.directory}{path}"
+            try:
+                if not stat.S_ISDIR(os.lstat(directory).st_mode):  # a file, a symlink or a whiteout
+                    directory = None
+                    hides = True
+            except FileNotFoundError:
+                directory = None
+                hides = hides or path in self.layer.deleted
+            self._found[path] = directory, hides
+        return Path(directory) if directory else None, hides
 
 
 def _attributes(directory: Path) -> tuple[int, int, int, dict[str, bytes]]:
@@ -108,7 +122,7 @@ def _xattrs(directory: Path) -> dict[str, bytes]:
     return {name: os.getxattr(directory, name) for name in names}
 
 
-def _xattr_names(directory: Path) -> list[str]:
+def _xattr_names(directory: Path | str) -> list[str]:
     with suppress(OSError):  # a file system without xattrs
         return os.listxattr(directory)
     return []

@@ -34,13 +34,13 @@ if __name__ == "__main__":
 
 from minik8s.images.budget import Budget, DiskBudget
 from minik8s.images.streams import Hashing, TarStream, open_stream
-from minik8s.images.tarentries import Member
+from minik8s.images.tarentries import open_tar
 from minik8s.kubelet.cri.native.imagestore.deletions import RECORD, REFUSALS, Deletions
 
 _XATTR = "SCHILY.xattr."
 _IGNORED = ("trusted.", "user.overlay.")  # xattrs that instruct overlayfs or the administrator's tools
 _OWNER = "user.overlay.mk8s.owner"  # see owners.py
-_MAX_IMPLICIT = 32 << 20  # bytes of the names of omitted directories
+_MAX_DIRECTORY_PATHS = 64 << 20  # bytes; they stay in memory until the layer ends
 _MAX_TIME = (1 << 63) // 10**9  # seconds
 _ENTRY_BYTES = 4096  # what an empty file or directory takes of a disk, about
 _CHUNK = 1 << 18
@@ -58,7 +58,7 @@ class Layer:
         self._deletions = Deletions("user.overlay.opaque" if user else "trusted.overlay.opaque")
         self._directories: dict[str, float] = {}
         self.implicit: set[str] = set()  # directories that no entry describes
-        self._implicit_bytes = 0
+        self._directory_bytes = 0
         self.end = 0  # the offset in the archive at which the last entry's data ends
 
     def apply(self, archive: tarfile.TarFile) -> None:
@@ -66,7 +66,6 @@ class Layer:
             self._extract_entry(archive, member)
             extents: Any = member.sparse
             self.end = member.offset_data + (member.size if extents is None else sum(size for _, size in extents))
-            archive.members.clear()  # type: ignore[attr-defined]  # it would keep every entry until the end
         remove(f"/{RECORD}")  # the name is not the archive's to use
         if record := self._deletions.record():
             self._budget.spend(len(record))
@@ -88,12 +87,16 @@ class Layer:
             parent = posixpath.dirname(parent)
         for path in reversed(missing):
             self._budget.spend(_ENTRY_BYTES)
-            self._implicit_bytes += len(path)
-            if self._implicit_bytes > _MAX_IMPLICIT:
-                raise ValueError("the layer omits too many parent directories")
+            self._count_directory(path)
             os.mkdir(path, 0o755)
             os.chmod(path, 0o755)  # without a parent's set-group-ID bit
             self.implicit.add(path)
+
+    def _count_directory(self, path: str) -> None:
+        self._directory_bytes += len(os.fsencode(path))
+        if self._directory_bytes > _MAX_DIRECTORY_PATHS:
+            limit = f"{_MAX_DIRECTORY_PATHS >> 20} MiB"
+            raise ValueError(f"the paths of the layer's directories together exceed the limit of {limit}")
 
     def _extract_entry(self, archive: tarfile.TarFile, member: tarfile.TarInfo) -> None:
         """Apply one tar entry: a whiteout, an opaque marker or a file of any type."""
@@ -173,6 +176,7 @@ class Layer:
         if member.isreg() or not os.path.islink(path):  # also a hard link to a symlink
             os.chmod(path, member.mode & 0o7777)
         if member.isdir():
+            self._count_directory(path)
             self._directories[path] = member.mtime
         else:
             _set_time(path, member.mtime)
@@ -269,7 +273,7 @@ def main(blob: str, directory: str, diff_id: str, reserve: str) -> None:
     os.chdir("/")
     layer = Layer(budget, user=user, alone=alone)
     tar = TarStream(stream)
-    with tarfile.open(fileobj=tar, mode="r:", tarinfo=Member) as archive:  # type: ignore[call-overload]
+    with open_tar(tar) as archive:
         layer.apply(archive)
     if layer.end > tar.length:
         raise ValueError("unexpected end of data")

@@ -12,6 +12,7 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.images import references
+from minik8s.images.tarentries import open_tar
 from minik8s.util.host import statefile
 
 _NAME_ANNOTATIONS = {"org.opencontainers.image.ref.name", "io.containerd.image.name"}
@@ -102,7 +103,7 @@ def adapt_layout(layout: Path, descriptors: Mapping[str, Any], name: str) -> Non
 def copy_named(saved: IO[bytes], target: IO[bytes], name: str) -> None:
     """Copy the output of a save command, and give its image a full name."""
     try:
-        with tarfile.open(fileobj=saved, mode="r|") as source, tarfile.open(fileobj=target, mode="w") as copy:
+        with open_tar(saved, is_seekable=False) as source, tarfile.open(fileobj=target, mode="w") as copy:
             for entry in source:
                 content = source.extractfile(entry) if entry.isreg() else None
                 if content and entry.name in ("manifest.json", "index.json"):

@@ -6,17 +6,21 @@ so neither a name nor a link can lead out of the target.
 
 import errno
 import os
+import pickle
 import re
 import shutil
 import stat
 import tarfile
+import tempfile
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 from pathlib import Path
 from typing import IO
 
+from minik8s.cluster import ClusterError
 from minik8s.cluster.state.inventory import Kind, classify
 from minik8s.images import layout
+from minik8s.images.tarentries import MAX_HEADER
 from minik8s.util.linux.privileges import has_root
 
 _XATTR = "SCHILY.xattr."
@@ -64,11 +68,14 @@ def add(archive: tarfile.TarFile, path: Path, name: str) -> None:
     if entry is None:
         return
     status = path.lstat()
-    headers = {_XATTR + key: value.decode(errors="surrogateescape") for key, value in _attributes(path)}
+    attributes = _attributes(path)
+    headers = {_XATTR + key: value.decode(errors="surrogateescape") for key, value in attributes}
     headers["mtime"] = f"{Decimal(status.st_mtime_ns) / _NANOSECONDS:f}"
     if status.st_blocks * _STAT_BLOCK_BYTES < entry.size:
         headers["comment"] = _SPARSE
     entry.pax_headers = headers
+    if attributes and len(entry.tobuf()) > MAX_HEADER:  # it could not be restored
+        raise ClusterError(f"{path} has more than {MAX_HEADER >> 20} MiB of extended attributes: remove some")
     if not entry.isreg():
         archive.addfile(entry)
         return
@@ -86,6 +93,17 @@ def _attributes(path: Path) -> list[tuple[str, bytes]]:
             raise
         return []
     return [(key, os.getxattr(path, key, follow_symlinks=False)) for key in keys if key != "security.selinux"]
+
+
+def entries(archive: tarfile.TarFile) -> Iterator[tarfile.TarInfo]:
+    """Yield the remaining entries, with the names that :func:`add` was given."""
+    while entry := archive.next():
+        if entry.isdir():
+            entry.name = entry.name.removesuffix("/")
+        if entry.pax_headers.get("hdrcharset") != "BINARY":  # then they are UTF-8, whatever the locale
+            entry.name = os.fsencode(entry.name).decode(errors="surrogateescape")
+            entry.linkname = os.fsencode(entry.linkname).decode(errors="surrogateescape")
+        yield entry
 
 
 def _copy_with_holes(source: IO[bytes], target: IO[bytes]) -> None:
@@ -110,15 +128,20 @@ class Extraction:
         self._root = root
         self._uids = {header.uid: os.geteuid()} if header.uid else {}
         self._gids = {header.gid: os.getegid()} if header.uid else {}
-        self._directories: dict[str, tarfile.TarInfo] = {}
-        self._files: set[str] = set()
+        #: The entries of directories wait on the disk, since each may have large attributes.
+        self._waiting = tempfile.TemporaryFile(dir=root)  # noqa: SIM115 - closed by close()
+        self._directories: dict[str, int] = {}  # their offsets in that file
+
+    def close(self) -> None:
+        self._waiting.close()
 
     def extract(self, entry: tarfile.TarInfo) -> None:
         self._check(entry)
         path = self._root / entry.name
         if entry.isdir():
             path.mkdir(mode=0o700)
-            self._directories[entry.name] = entry
+            self._directories[entry.name] = self._waiting.tell()
+            pickle.dump(entry, self._waiting)
         elif entry.islnk():
             os.link(self._root / entry.linkname, path)
         else:
@@ -128,20 +151,25 @@ class Extraction:
 
     def finish(self) -> None:
         """Give the directories their modes and times, which would have hindered or not survived filling them."""
-        for entry in reversed(self._directories.values()):
-            self._set_metadata(entry)
+        for offset in reversed(self._directories.values()):
+            self._waiting.seek(offset)
+            self._set_metadata(pickle.load(self._waiting))
+
+    def _is_in_own_directory(self, name: str) -> bool:
+        parent, separator, base = name.rpartition("/")
+        return base not in ("", ".", "..") and "\0" not in name and (not separator or parent in self._directories)
+
+    def _is_own_file(self, name: str) -> bool:
+        return self._is_in_own_directory(name) and (self._root / name).is_file(follow_symlinks=False)
 
     def _check(self, entry: tarfile.TarInfo) -> None:
-        parent, separator, base = entry.name.rpartition("/")
-        has_valid_name = base not in ("", ".", "..") and "\0" not in entry.name
-        has_known_parent = not separator or parent in self._directories
-        if not has_valid_name or not has_known_parent:
+        if not self._is_in_own_directory(entry.name):
             raise InvalidArchive(f"{entry.name!r} is not in one of its directories")
         if os.path.lexists(self._root / entry.name):
             raise InvalidArchive(f"duplicate entry {entry.name!r}")
-        if entry.islnk() and entry.linkname not in self._files:
+        if entry.islnk() and not self._is_own_file(entry.linkname):
             raise InvalidArchive(f"{entry.name!r} is a link to {entry.linkname!r}, which is not one of its files")
-        is_plain = entry.isreg() or entry.isdir() or entry.islnk()
+        is_plain = (entry.isreg() and not entry.issparse()) or entry.isdir() or entry.islnk()
         is_special = entry.issym() or entry.isdev()
         if not is_plain and (not is_special or _is_structure(entry.name)):
             raise InvalidArchive(f"{entry.name!r} is neither a file nor a directory")
@@ -162,7 +190,6 @@ class Extraction:
                     _copy_with_holes(content, file)
                 else:
                     shutil.copyfileobj(content, file)
-            self._files.add(entry.name)
 
     def _set_metadata(self, entry: tarfile.TarInfo) -> None:
         path = self._root / entry.name
@@ -177,7 +204,7 @@ class Extraction:
             return
         for header, value in entry.pax_headers.items():
             if header.startswith(_XATTR) and is_pod_data:
-                self._set_attribute(entry, header.removeprefix(_XATTR), value.encode(errors="surrogateescape"))
+                self._set_attribute(entry, header.removeprefix(_XATTR), os.fsencode(value))
         path.chmod(stat.S_IMODE(entry.mode))
 
     def _set_attribute(self, entry: tarfile.TarInfo, key: str, value: bytes) -> None:

@@ -45,6 +45,7 @@ from minik8s.cluster.state.inventory import Inventory, Kind, classify
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, HostBridge, Rootless
 from minik8s.images import layout
+from minik8s.images.tarentries import open_tar
 from minik8s.util.host import statefile
 from minik8s.util.linux.privileges import has_root
 
@@ -333,9 +334,11 @@ def _stage(file: Path, staged: Home, home: Home, progress: Progress, *, is_reloc
     """
     _discard(staged)
     staged.path.mkdir(mode=0o700, parents=True)
-    with _reading(file) as (tar, header_entry, header):
-        extraction = archive.Extraction(tar, staged.path, header_entry)
-        while entry := tar.next():
+    with (
+        _reading(file) as (tar, header_entry, header),
+        contextlib.closing(archive.Extraction(tar, staged.path, header_entry)) as extraction,
+    ):
+        for entry in archive.entries(tar):
             is_special_store = entry.name == _STORE and not entry.isreg()
             if is_special_store or not _is_saved(entry.name):
                 raise archive.InvalidArchive(f"unexpected entry {entry.name!r}")
@@ -417,7 +420,7 @@ def _part_from_others(staged: Home, spec: Spec, home: Home, former: str, progres
 def _reading(file: Path, *, verify: bool = True) -> Iterator[tuple[tarfile.TarFile, tarfile.TarInfo, dict[str, Any]]]:
     """Yield a backup's archive, and the entry and content of its header. Raises ClusterError for any other file."""
     try:
-        with gzip.open(file) as stream, tarfile.open(fileobj=stream, mode="r|") as tar:
+        with gzip.open(file) as stream, open_tar(stream, is_seekable=False) as tar:
             yield tar, *_read_header(tar)
             while verify and stream.read(_CHUNK_BYTES):  # gzip verifies its checksum at the end
                 pass

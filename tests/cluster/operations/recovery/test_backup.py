@@ -209,6 +209,13 @@ NOT_BACKUPS = {
     "a volume that is a link": repacked({"name": f"{VOLUME}0", "type": tarfile.SYMTYPE, "linkname": "../.."}),
     "a device among the keys": repacked({"name": "pki/null", "type": tarfile.CHRTYPE, "devmajor": 1, "devminor": 3}),
     "pid files": repacked({"name": "run", "type": tarfile.DIRTYPE}),
+    "a header past the limit": repacked({"name": "x", "pax_headers": {"comment": "x" * (1 << 20)}}),
+    "a name past the limit": repacked({"name": "x" * 5000}),
+    "a hard link to a link": repacked(
+        {"name": f"{VOLUME}/out", "type": tarfile.SYMTYPE, "linkname": "/etc/hostname"},
+        {"name": "x", "type": tarfile.LNKTYPE, "linkname": f"{VOLUME}/out"},
+    ),
+    "a sparse map": repacked({"name": "x", "pax_headers": {"GNU.sparse.map": "0,0", "GNU.sparse.size": "9000"}}),
     "a name twice": repacked({"name": "pki/ca.key"}),
 }
 
