@@ -6,12 +6,16 @@ from typing import Any
 
 from minik8s.util.formats import jsonvalue
 from minik8s.util.formats.reader.scalars import json_number
-from minik8s.util.formats.reader.source import MAX_DEPTH, TOO_DEEP, ReadError
+from minik8s.util.formats.reader.source import MAX_DEPTH, TOO_DEEP, ReadError, check_entries, may_have_too_many_entries
 
 #: The integers that Go keeps exact, as int64 or uint64, and the longest text of one.
 _MIN_INTEGER = -(1 << 63)
 _MAX_INTEGER = (1 << 64) - 1
 _MAX_INTEGER_LENGTH = 20
+_SLICE_CHARACTERS = 1 << 20
+_NO_BLANKS = str.maketrans("", "", " \t\r\n")
+#: What JSON has outside its strings.
+_STRUCTURE = re.compile(r"(?:[][{},:0-9eE+.-]++|true|false|null)*+")
 
 
 class _NotJSON(Exception):
@@ -45,6 +49,21 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 _DECODER = json.JSONDecoder(parse_float=_float, parse_int=_integer, parse_constant=_constant, object_pairs_hook=_object)
+
+
+def check_json_entries(text: str, source: str) -> None:
+    """Raise ReadError if the JSON with which ``text`` starts has too many entries, before they take any memory."""
+    if not may_have_too_many_entries([text]):
+        return
+    unescaped = text.replace("\\\\", "").replace('\\"', "")
+    outside = []
+    quotes = 0
+    for start in range(0, len(unescaped), _SLICE_CHARACTERS):
+        pieces = unescaped[start : start + _SLICE_CHARACTERS].split('"')
+        outside.append("0" * (quotes % 2) + "0".join(pieces[quotes % 2 :: 2]).translate(_NO_BLANKS))  # 0 for a string
+        quotes += len(pieces) - 1
+    structure = _STRUCTURE.match("".join(outside))[0]  # type: ignore[index]
+    check_entries(sum(map(structure.count, ",[{")) - structure.count("[]") - structure.count("{}"), source)
 
 
 def value_at(text: str, start: int, source: str, line: int) -> tuple[Any, int]:

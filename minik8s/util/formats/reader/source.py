@@ -4,13 +4,14 @@ package raise.
 
 import os
 import re
+from collections.abc import Sequence
 from typing import IO, NamedTuple
 
 MAX_BYTES = 64 << 20
 #: Levels of nesting. Python's stack and orjson's encoder end long before Go's limit of 10,000.
 MAX_DEPTH = 200
 TOO_DEEP = f"exceeded max depth of {MAX_DEPTH}"
-#: Each list item and mapping entry needs one of these marks, so counting them bounds memory before anything is parsed.
+#: Each list item and mapping entry needs one of these marks, so a text with few of them needs no exact count.
 _ENTRY_MARKS = (",", "[", "{", "- ", ": ", "? ", "-\n", ":\n", "?\n")
 MAX_ENTRIES = 3_000_000
 MAX_DOCUMENTS = 100_000
@@ -23,7 +24,7 @@ class Limits(NamedTuple):
     """Limits on the size of one input after alias expansion, summed over its documents."""
 
     #: Keys, values and collections that are written out. For files, MAX_ENTRIES is the tighter bound.
-    nodes: int = 2 * MAX_ENTRIES
+    nodes: int = 2 * MAX_ENTRIES + MAX_DOCUMENTS
     aliased_nodes: int = 1_000_000
     aliased_characters: int = MAX_BYTES
 
@@ -81,8 +82,15 @@ def check_size(size: int, source: str) -> None:
         raise ReadError(source, 0, f"larger than the limit of {MAX_BYTES >> 20} MiB; split it into several files")
 
 
-def check_entries(text: str, source: str) -> None:
-    if len(text) > MAX_ENTRIES and sum(map(text.count, _ENTRY_MARKS)) > MAX_ENTRIES:
+def may_have_too_many_entries(texts: Sequence[str]) -> bool:
+    """Return whether the entries need counting. The estimate is quick, and includes the punctuation in strings."""
+    if sum(map(len, texts)) <= MAX_ENTRIES:
+        return False
+    return sum(text.count(mark) for text in texts for mark in _ENTRY_MARKS) > MAX_ENTRIES
+
+
+def check_entries(count: int, source: str) -> None:
+    if count > MAX_ENTRIES:
         cause = f"more than the limit of {MAX_ENTRIES:,} list items and mapping entries; split it into several files"
         raise ReadError(source, 0, cause)
 

@@ -10,14 +10,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from json import JSONDecodeError
 from typing import Any, NamedTuple
 
-from minik8s.util.formats.reader.jsonvalues import value_at
+from minik8s.util.formats.reader.jsonvalues import check_json_entries, value_at
 from minik8s.util.formats.reader.scalars import KUBECTL, Dialect
 from minik8s.util.formats.reader.source import (
     InvalidJSON,
     Limits,
     ReadError,
     check_documents,
-    check_entries,
     check_line_ends,
     decode,
     read_bytes,
@@ -55,6 +54,7 @@ def load(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> Any:
     text = _text(data, source)
     stripped = text.strip()
     if stripped.startswith(("{", "[")):
+        check_json_entries(stripped, source)
         try:
             value, end = value_at(stripped, 0, source, 1)
             if end == len(stripped):
@@ -89,6 +89,7 @@ def manifest_stream(data: bytes | str, source: str, dialect: Dialect = KUBECTL) 
     line = 1
     json_error = None
     if text.lstrip().startswith("{"):
+        check_json_entries(text, source)
         blanks = re.compile(r"[ \t\r\n]*")
         try:
             while (start := blanks.match(text, position).end()) < len(text):  # type: ignore[union-attr]
@@ -117,7 +118,6 @@ def _text(data: bytes | str, source: str, *, lossy: bool = False) -> str:
     if not lossy:
         check_line_ends(text, source)
     text = text.replace("\r\n", "\n")
-    check_entries(text, source)
     check_documents(text.count("\n---"), source)
     checkpoint()
     return text

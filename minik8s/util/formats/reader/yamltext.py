@@ -1,6 +1,7 @@
 """Runs PyYAML's parser over the parts of a stream. Only input that is not JSON imports this module."""
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from typing import Any
 
 import yaml
@@ -8,7 +9,14 @@ import yaml
 from minik8s.util.formats.reader.builder import Builder, unshared
 from minik8s.util.formats.reader.events import Events
 from minik8s.util.formats.reader.scalars import Dialect
-from minik8s.util.formats.reader.source import Limits, ReadError
+from minik8s.util.formats.reader.source import (
+    MAX_DEPTH,
+    MAX_ENTRIES,
+    Limits,
+    ReadError,
+    check_entries,
+    may_have_too_many_entries,
+)
 
 #: The fields of ``streams.Document``.
 _Document = tuple[Any, int, str, Sequence[tuple[int, str, bool]]]
@@ -35,6 +43,9 @@ def parse(
     """Parse YAML texts, given as ``(text, first line number)`` pairs, and return their documents. Each text must
     hold at most one, unless ``every`` is set.
     """
+    parts = list(parts)
+    if limits.nodes > MAX_ENTRIES and may_have_too_many_entries([part for part, _ in parts]):
+        _check_entries(parts, source)
     builder = Builder(dialect, limits, lossy=lossy)
     parsed: list[_Document] = []
     for part, line in parts:
@@ -64,6 +75,25 @@ def parse(
     if builder.aliased:
         return [(unshared(item[0]), *item[1:]) for item in parsed]
     return parsed
+
+
+def _check_entries(parts: Iterable[tuple[str, int]], source: str) -> None:
+    """Raise ReadError for too many entries, before they take any memory. Other faults are left to the builder."""
+    halves = 0  # a key and a value are each half an entry
+    for part, line in parts:
+        next_event = Events(part.removeprefix("\ufeff"), source, line).next
+        weights = [0]  # of a node in each open collection
+        with suppress(yaml.YAMLError):
+            while len(weights) <= MAX_DEPTH + 1 and (kind := type(next_event())) is not yaml.StreamEndEvent:
+                if kind is yaml.SequenceEndEvent or kind is yaml.MappingEndEvent:
+                    weights.pop()
+                    continue
+                halves += weights[-1]
+                check_entries(halves // 2, source)
+                if kind is yaml.SequenceStartEvent:
+                    weights.append(2)
+                elif kind is yaml.MappingStartEvent:
+                    weights.append(1)
 
 
 def _check_no_next_line(text: str, source: str, line: int) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.util.formats import reader
-from minik8s.util.formats.reader import source
+from minik8s.util.formats.reader import jsonvalues, source
 
 
 def values(data: bytes | str) -> list[object]:
@@ -164,12 +164,30 @@ def test_lines_of_fields_count_from_the_top_of_the_file() -> None:
         ('{"a":' * 201 + "1" + "}" * 201, "depth of 200"),
         ('{"a":' * 100_000, "depth of 200"),
         ("a: 1\n---\n" * 100_001, "100,000 documents"),
-        ("a: [" + "[]," * 1_500_000, "3,000,000 list items"),
+        ('{"a": [' + "0," * 2_999_999 + "0]}", "3,000,000 list items"),
     ],
     ids=lambda text: text[:20],
 )
 def test_exceeded_limit_is_refused_with_the_remedy(text: str, limit: str) -> None:
     with pytest.raises(reader.ReadError, match=limit):
+        values(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "entries"),
+    [
+        ("a: |\n  1,2,3,4,5,6,7,8\nb: 1,2,3,4\n", 2),
+        ("a:\n- 1\n- {b: [], c: '[,,,,]'}\n---\nd: &x [1] # ,,,\ne: *x\n", 8),
+        ("{a: '1,2,3,4,5,6', b: [1]}", 3),
+        (r'{"a": "1,2\",[3,4", "b\\": [ ], "c": ["", {}, [true, null]]} {"d": ["{,"]}', 10),
+    ],
+)
+def test_the_limit_of_entries_counts_entries(text: str, entries: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(jsonvalues, "_SLICE_CHARACTERS", 3)
+    monkeypatch.setattr(source, "MAX_ENTRIES", entries)
+    assert values(text)
+    monkeypatch.setattr(source, "MAX_ENTRIES", entries - 1)
+    with pytest.raises(reader.ReadError, match="list items and mapping entries"):
         values(text)
 
 
