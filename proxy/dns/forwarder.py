@@ -8,7 +8,7 @@ import asyncio
 import os
 import socket
 import struct
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -105,16 +105,24 @@ class Forwarder:
     # --- upstream resolvers
 
     async def _query_upstreams(self, key: Key) -> bytes:
-        """Try the resolvers in turn, and cache the first response."""
+        """Try the resolvers in turn, and cache the first response. After the first timeout, which may be one lost
+        datagram, that resolver gets a second turn.
+        """
         without_id, stream = key
         self._read_servers()
-        for server in list(self._servers):
+        turns = deque(self._servers)
+        may_repeat = not stream
+        while turns:
+            server = turns.popleft()
             query = os.urandom(2) + without_id
             network = self._machine if resolvconf.is_loopback(server) or ":" in server else None
             try:
                 async with asyncio.timeout(_TIMEOUT_SECONDS):
                     answer = await (_exchange_tcp if stream else exchange)(server, query, network)
-            except OSError, TimeoutError, asyncio.IncompleteReadError:
+            except (OSError, TimeoutError, asyncio.IncompleteReadError) as error:
+                if may_repeat and isinstance(error, TimeoutError):
+                    may_repeat = False
+                    turns.append(server)
                 # Try it last from now on, so that one dead server does not delay every query.
                 self._servers.sort(key=lambda other: other == server)
                 continue

@@ -2,6 +2,7 @@
 
 import asyncio
 import ipaddress
+import socket
 from collections import Counter
 from typing import Any
 
@@ -9,16 +10,19 @@ from minik8s.proxy.dns import message
 from minik8s.proxy.dns.forwarder import Forwarder
 from minik8s.proxy.dns.message import DNSError, Query
 from minik8s.proxy.dns.zone import LookupResult, Record, Zone
+from minik8s.util.host import system
 from minik8s.util.world import current_world
 
 _PORT = 53
 _MAX_CACHED_RESPONSES = 1024
 _MAX_CACHED_RECORDS = 4096
-#: Limits on pending forwarded queries: in total, and per client.
-_MAX_WAITING = 512
-_MAX_WAITING_PER_CLIENT = 128
-_MAX_CONNECTIONS = 128
-_MAX_CONNECTIONS_PER_CLIENT = 16
+#: Limits on pending forwarded queries: in total, and per client, which gets what kubeadm's CoreDNS allows in all.
+_MAX_WAITING = 2000
+_MAX_WAITING_PER_CLIENT = 1000
+_MAX_CONNECTIONS = 512
+_MAX_CONNECTIONS_PER_CLIENT = 256
+#: For a burst of queries. The kernel grants at most twice ``net.core.rmem_max``.
+_RECEIVE_BUFFER_BYTES = 1 << 20
 _IDLE_SECONDS = 10.0
 
 Client = tuple[str, int]
@@ -71,8 +75,10 @@ class DnsServer(asyncio.DatagramProtocol):
     async def start(self) -> None:
         """Listen on UDP and TCP port 53; raise OSError if the address cannot be bound."""
         loop = asyncio.get_running_loop()
-        await loop.create_datagram_endpoint(lambda: self, local_addr=(self._address, _PORT))
-        self._server = await asyncio.start_server(self._accept, self._address, _PORT, backlog=128)
+        system.raise_open_file_limit()  # each pending query has a socket, for its random source port
+        transport, _ = await loop.create_datagram_endpoint(lambda: self, local_addr=(self._address, _PORT))
+        transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
+        self._server = await asyncio.start_server(self._accept, self._address, _PORT, backlog=_MAX_CONNECTIONS)
 
     async def stop(self) -> None:
         if self._transport is not None:

@@ -212,6 +212,48 @@ async def test_one_client_cannot_exhaust_the_forwarding_limit(served: Served, mo
         task.cancel()
 
 
+async def test_a_pods_hundred_lookups_wait_side_by_side(served: Served, monkeypatch: pytest.MonkeyPatch) -> None:
+    queries = []
+    all_pending = asyncio.Event()
+
+    async def answer_when_all_are_pending(server: str, query: bytes, network: None) -> bytes:
+        queries.append(query)
+        if len(queries) == 300:  # A and AAAA by UDP, and a connection for each lookup with `use-vc`
+            all_pending.set()
+        await all_pending.wait()
+        return addresses("192.0.2.1")(dnslib.DNSRecord.parse(query))[0]
+
+    monkeypatch.setattr(forwarder, "_TIMEOUT_SECONDS", 600)
+    monkeypatch.setattr(forwarder, "exchange", answer_when_all_are_pending)
+    monkeypatch.setattr(forwarder, "_exchange_tcp", answer_when_all_are_pending)
+    datagrams = [bytes(dnslib.DNSRecord.question(f"{i}.example.com").pack()) for i in range(200)]
+    by_udp, by_tcp = await asyncio.gather(
+        asyncio.gather(*(served.exchange(data, stretched(30)) for data in datagrams)),
+        asyncio.gather(*(served.ask_by_stream(f"{i}.example.org") for i in range(100))),
+    )
+    answers = [*map(dnslib.DNSRecord.parse, by_udp), *(answer for (answer,) in by_tcp)]
+    assert [values(answer) for answer in answers] == [["192.0.2.1"]] * 300
+
+
+@pytest.mark.parametrize(("losses", "code"), [(1, "NOERROR"), (2, "SERVFAIL")])
+async def test_one_lost_datagram_is_sent_again(
+    served: Served, monkeypatch: pytest.MonkeyPatch, losses: int, code: str
+) -> None:
+    asked = []
+
+    async def lossy(server: str, query: bytes, network: None) -> bytes:
+        if server == DEAD:
+            raise ConnectionRefusedError
+        asked.append(server)
+        if len(asked) <= losses:
+            raise TimeoutError
+        return addresses("192.0.2.1")(dnslib.DNSRecord.parse(query))[0]
+
+    monkeypatch.setattr(forwarder, "exchange", lossy)
+    assert dnslib.RCODE[(await served.ask("example.com")).header.rcode] == code
+    assert asked == [OTHER, OTHER]
+
+
 async def test_no_nxdomain_before_informers_have_synced(served: Served) -> None:
     served.server.ready = False
     assert (await served.ask("none.default.svc.cluster.local")).header.rcode == message.SERVFAIL
