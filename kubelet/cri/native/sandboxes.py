@@ -16,7 +16,7 @@ from minik8s.kubelet.cri.native import spec
 from minik8s.kubelet.cri.native.node import NodeState
 from minik8s.kubelet.cri.native.records import Sandbox
 from minik8s.kubelet.cri.native.spawning import receive
-from minik8s.kubelet.cri.shim import syscalls
+from minik8s.kubelet.cri.shim import syscalls, wire
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
 from minik8s.kubelet.criapi import NamespaceMode, NotFound, SandboxState
 from minik8s.util.host import trees
@@ -75,8 +75,8 @@ class Sandboxes:
                 namespace = f"/proc/{sandbox.pid}/ns/net"
                 sandbox.ip = ",".join(await self._node.network.join(sandbox_id, namespace, config))
                 _write_network_sysctls(namespace, spec.interface_sysctls(sandbox))
-            self._node.records.save_sandbox(sandbox)
-            self._write_pod_files(sandbox)
+                self._write_pod_files(sandbox)
+                self._node.records.save_sandbox(sandbox)
         except BaseException as error:
             await self.stop(sandbox_id)
             self._remove_cgroup(sandbox)
@@ -89,8 +89,9 @@ class Sandboxes:
         return sandbox_id
 
     async def _spawn_pause(self, sandbox: Sandbox) -> None:
-        """Start the pause process, and record its pid and user id range in ``sandbox``."""
+        """Start the pause process, and save ``sandbox`` with its pid and user id range."""
         connection = await self._node.spawner.spawn("pause", spec.pause_spec(sandbox, self._node.state_dir))
+        is_prepared = False
         try:
             while (packet := await receive(connection)) is not None:
                 message, _fds = packet
@@ -100,12 +101,18 @@ class Sandboxes:
                     logger.warning("sandbox %s: %s", sandbox.id[:12], message["note"])
                 sandbox.pid = message.get("pid", sandbox.pid)
                 sandbox.users = message.get("users", sandbox.users)
+                is_prepared = is_prepared or "prepared" in message
+                # With a PID namespace, the pid comes from the pause process's parent, and so in either order.
+                if is_prepared and sandbox.pid and not sandbox.start_time:
+                    sandbox.start_time = start_time(sandbox.pid)
+                    self._node.records.save_sandbox(sandbox)
+                    if not sandbox.pod_network:  # else they need its address
+                        self._write_pod_files(sandbox)
+                    wire.send(connection, {"recorded": True})
         finally:
             connection.close()
-        sandbox.start_time = start_time(sandbox.pid)
-        if not sandbox.start_time:
+        if not self.is_ready(sandbox) or not sandbox.start_time:
             raise RuntimeServiceError("the sandbox's pause process ended at once")
-        self._node.records.save_sandbox(sandbox)
 
     def _write_pod_files(self, sandbox: Sandbox) -> None:
         directory = self._node.records.sandbox_directory(sandbox.id)

@@ -25,7 +25,8 @@ def main(spec: PauseSpec, sync: Any) -> NoReturn:
     """Turn this fork of the spawner into the pause process; never returns.
 
     Sends ``{"pid": pid, "users": first host uid of the pod's user namespace}`` or ``{"error": text}`` on the socket
-    ``sync``.
+    ``sync``. Then it sends ``{"prepared": True}``, and ends unless the kubelet replies that it has recorded the
+    sandbox. So no pause process outlives a kubelet without a record by which the next one finds it.
     """
     try:
         launch.close_all_but(sync)
@@ -50,6 +51,9 @@ def main(spec: PauseSpec, sync: Any) -> NoReturn:
         else:
             program = syscalls.memfd_create("pause")
             _write_program(program, spec["program"])
+        wire.send(sync, {"prepared": True})
+        if wire.receive(sync) is None:
+            posix._exit(launch.EXIT_LAUNCH_FAILED)
         launch.reset_signals()
         syscalls.prctl(syscalls.PR_SET_NO_NEW_PRIVS, 1)
         syscalls.seccomp(spec["seccomp"])

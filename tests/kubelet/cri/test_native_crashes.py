@@ -14,6 +14,8 @@ import pytest
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.native.places import state_directory
 from minik8s.kubelet.cri.native.purge import marked_processes
+from minik8s.kubelet.cri.native.spawning import receive
+from minik8s.kubelet.cri.native.spec import pause_spec
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
 from minik8s.kubelet.criapi import ContainerState, LinuxResources, SandboxState
 from tests.kubelet.cri.conftest import SECONDS, Node
@@ -159,6 +161,25 @@ async def test_incomplete_records_are_removed_at_startup(native: Node) -> None:
     await next_kubelet(native)
     assert await native.runtime.list_containers() == []
     assert not Path(native.root_dir, "native", "containers", "torn").exists()
+
+
+async def test_a_pause_process_ends_if_the_kubelet_goes_before_recording_it(native: Node) -> None:
+    node = native.runtime._node
+    recorded = node.records.sandboxes[await native.sandbox("recorded")]
+    for extra in ([], ["pid"]):
+        spec = pause_spec(recorded, node.state_dir)
+        spec["new"] = [kind for kind in spec["new"] if kind != "pid"] + extra
+        messages = {}
+        with await node.spawner.spawn("pause", spec) as connection:  # closed, as by the kubelet's death
+            while not {"pid", "prepared"} <= messages.keys():
+                messages |= (await receive(connection))[0]
+            assert start_time(messages["pid"])
+
+        async def has_ended(pid: int = messages["pid"]) -> bool:
+            return not start_time(pid)
+
+        await native.until(has_ended, "the unrecorded pause process to end")
+    assert start_time(recorded.pid) == recorded.start_time
 
 
 async def test_a_pod_cgroup_without_a_sandbox_is_removed_at_startup(native: Node) -> None:
