@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from enum import Enum, auto
+from functools import cached_property
 from pathlib import Path
 
 from minik8s.kubelet.cri.shim import paths
@@ -26,7 +27,7 @@ class Backing(Enum):
     OTHER = auto()  # left to the runtime, as upstream
 
 
-@dataclass(slots=True)
+@dataclass
 class Planned:
     """A mount and its backing. ``implicit`` marks a directory of the node that the pod did not name."""
 
@@ -34,7 +35,7 @@ class Planned:
     backing: Backing
     implicit: bool = False
 
-    @property
+    @cached_property
     def target(self) -> Path:
         return Path(normalize(self.mount.container_path))
 
@@ -52,10 +53,11 @@ def prepare(planned: list[Planned], files: list[str], scratch: Callable[[Path], 
                 f"{entry.target}: not a directory: the terminationMessagePath is a file: mount the volume elsewhere"
             )
     mounts = list(planned)
+    by_target = _by_target(mounts)
     inner = [(entry.target, _is_directory(entry.mount), entry.implicit) for entry in planned]
     inner += [(Path(normalize(path)), False, False) for path in files]
     for target, is_directory, implicit in sorted(inner):
-        outer = _enclosing(mounts, target)
+        outer = _enclosing(by_target, target)
         if outer is None or not os.path.isdir(outer.mount.host_path):
             continue
         relative = target.relative_to(outer.target)
@@ -68,6 +70,7 @@ def prepare(planned: list[Planned], files: list[str], scratch: Callable[[Path], 
             parent := _unwritable_parent(outer.mount, relative, implicit=implicit)
         ):
             copy = _split(mounts, outer, parent, scratch)
+            by_target = _by_target(mounts)
             _create_mount_point(Path(copy.mount.host_path), target.relative_to(copy.target), directory=is_directory)
     return [candidate.mount for candidate in mounts]
 
@@ -77,8 +80,9 @@ def _refuse_files_in_payloads(planned: list[Planned]) -> None:
 
     A pod for which an earlier release made the mount point can still restart its containers.
     """
+    by_target = _by_target(planned)
     for entry in planned:
-        outer = _enclosing(planned, entry.target)
+        outer = _enclosing(by_target, entry.target)
         if outer is None or outer.backing is not Backing.PAYLOAD or outer.mount.volume or _is_directory(entry.mount):
             continue
         mount_point = Path(outer.mount.host_path).resolve() / entry.target.relative_to(outer.target)
@@ -93,10 +97,14 @@ def _is_directory(mount: Mount) -> bool:
     return bool(mount.image) or os.path.isdir(mount.host_path)
 
 
-def _enclosing(mounts: list[Planned], target: Path) -> Planned | None:
+def _by_target(mounts: list[Planned]) -> dict[Path, Planned]:
+    """Index the mounts. Of several with one target, the first counts."""
+    return {entry.target: entry for entry in reversed(mounts)}
+
+
+def _enclosing(by_target: dict[Path, Planned], target: Path) -> Planned | None:
     """Return the innermost mount that contains ``target``."""
-    enclosing = [candidate for candidate in mounts if candidate.target in target.parents]
-    return max(enclosing, key=lambda candidate: len(candidate.target.parts), default=None)
+    return next((by_target[parent] for parent in target.parents if parent in by_target), None)
 
 
 @contextmanager

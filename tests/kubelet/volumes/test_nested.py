@@ -12,6 +12,7 @@ from minik8s.kubelet.volumes import atomic
 from minik8s.kubelet.volumes.nested import Backing, Planned, prepare
 from tests.kubelet.volumes.harness import Harness
 from tests.kubelet.volumes.nested import VOLUMES, mounting, mounts_of, set_up
+from tests.security.growth import superlinear
 
 
 @pytest.fixture
@@ -96,3 +97,12 @@ async def test_a_file_inside_a_config_map_is_refused_unless_an_earlier_release_m
         mounts_of(harness, of)
     atomic.make_mount_point(harness.volumes.path(of, VOLUMES[0]), Path("key"), is_directory=False)
     assert len(mounts_of(harness, of)) == 2
+
+
+def test_work_is_linear_in_the_mounts(tmp_path: Path) -> None:
+    def work(count: int):
+        paths = ["/mnt", *(f"/mnt/data/part-{i}" for i in range(count))]
+        planned = [Planned(Mount(path, str(tmp_path)), Backing.KUBELET) for path in paths]
+        return lambda: prepare(planned, [], lambda target: tmp_path)
+
+    assert superlinear(work, 30) == []
