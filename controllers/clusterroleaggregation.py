@@ -7,8 +7,9 @@ import orjson
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import APPLY_PATCH
-from minik8s.apimachinery.selectors import from_label_selector
+from minik8s.apimachinery.selectors import Selector, from_label_selector
 from minik8s.controllers.loop import BaseController, Context
+from minik8s.kubeclient import labelindex
 
 _API_VERSION = "rbac.authorization.k8s.io/v1"
 #: The manager of the rules that 0.6.0 and earlier have aggregated.
@@ -24,18 +25,22 @@ class ClusterRoleAggregationController(BaseController):
         self.roles = self.watch(_API_VERSION, "clusterroles")
         self.api = self.client.resource(_API_VERSION, "clusterroles")
         self.roles.add_index("aggregated", lambda role: [""] if role.get("aggregationRule") else [])
-        self.roles.on(self._changed, lambda old, new: self._changed(new), self._changed)
+        labelindex.index_labels(self.roles)
+        self.roles.on(self._changed, self._changed, self._changed)
 
-    def _changed(self, role: Object) -> None:
-        """Enqueue every aggregated role: there are few, and the changed role may be part of any."""
+    def _changed(self, *versions: Object) -> None:
+        """Enqueue a role if it is aggregated, and the aggregated roles that select it now or did before."""
         for other in self.roles.by_index("aggregated", ""):
-            self.queue.add(meta.name(other))
+            is_part = any(selector.matches(meta.labels(role)) for selector in _selectors(other) for role in versions)
+            if is_part or meta.name(other) == meta.name(versions[0]):
+                self.queue.add(meta.name(other))
 
     async def reconcile(self, key: str) -> None:
         role = self.roles.get(key)
         if role is None or not role.get("aggregationRule"):
             return
-        rules = aggregated(role, self.roles.list())
+        parts = (part for selector in _selectors(role) for part in labelindex.selected(self.roles, "", selector))
+        rules = aggregated(role, parts)
         if rules == (role.get("rules") or []):
             return
         # As upstream, an empty result only withdraws this controller's rules. Those that somebody else wrote stay.
@@ -56,12 +61,15 @@ def _has_rules_of_earlier_manager(role: Object) -> bool:
     return any(entry.get("manager") == _EARLIER_MANAGER and "f:rules" in entry.get("fieldsV1", ()) for entry in entries)
 
 
+def _selectors(role: Object) -> list[Selector]:
+    return [from_label_selector(each) for each in role["aggregationRule"].get("clusterRoleSelectors") or ()]
+
+
 def aggregated(role: Object, roles: Iterable[Object]) -> list[Object]:
     """Return the deduplicated rules of the other roles that match, ordered by selector and then by role name."""
     rules: dict[bytes, Object] = {}
     by_name = sorted(roles, key=meta.name)
-    for label_selector in role["aggregationRule"].get("clusterRoleSelectors") or ():
-        selector = from_label_selector(label_selector)
+    for selector in _selectors(role):
         for other in by_name:
             if meta.name(other) != meta.name(role) and selector.matches(meta.labels(other)):
                 for rule in other.get("rules") or ():

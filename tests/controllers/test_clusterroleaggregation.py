@@ -9,6 +9,7 @@ from minik8s.apimachinery.patch import APPLY_PATCH
 from minik8s.controllers.clusterroleaggregation import aggregated
 from minik8s.kubeclient.rest import ResourceClient
 from tests.controllers.upstream.controlplane import simulated_control_plane
+from tests.security.growth import steps_of
 from tests.waiting import eventually_async
 
 
@@ -84,3 +85,38 @@ def test_without_sources_rules_stay_unless_an_earlier_release_aggregated_them(
 
     with simulated_control_plane() as simulation:
         assert simulation.run(settled_verbs()) == expected
+
+
+def test_a_role_that_loses_its_label_is_taken_out() -> None:
+    async def relabel() -> None:
+        api = simulation.client.resource(RBAC, "clusterroles")
+        for each in (gathering(TO_ALL), role("a", "get", to="all"), role("b", "list", to="all")):
+            await api.create(each)
+        await with_verbs(api, "all", ["get", "list"])
+        await api.patch("a", {"metadata": {"labels": {"to": "none"}}})
+        await with_verbs(api, "all", ["list"])
+
+    with simulated_control_plane() as simulation:
+        simulation.run(relabel())
+
+
+def test_one_more_role_costs_the_same_beside_many_unrelated_ones() -> None:
+    async def add(name: str, verb: str, unrelated: int) -> None:
+        for i in range(unrelated):
+            await api.create(role(f"{name}-unrelated-{i}", "get"))
+        await api.create(role(name, verb, to="all"))
+        granted.append(verb)
+        await with_verbs(api, "all", granted)
+
+    def steps(name: str, verb: str) -> int:
+        counted = steps_of(lambda: simulation.run(add(name, verb, 1)))
+        return sum(count for (file, _), count in counted.items() if file.endswith("clusterroleaggregation.py"))
+
+    with simulated_control_plane() as simulation:
+        api = simulation.client.resource(RBAC, "clusterroles")
+        granted: list[str] = []
+        simulation.run(api.create(gathering(TO_ALL)))
+        simulation.run(add("a", "get", 0))
+        few = steps("b", "list")
+        simulation.run(add("c", "watch", 150))
+        assert 0 < steps("d", "patch") - few < 150
