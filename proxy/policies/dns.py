@@ -4,7 +4,7 @@ A real cluster's DNS server is a pod, so a policy that forgets it breaks name re
 pods always reach. To fail in the same cases, queries are treated as if they went to the pod of a kubeadm cluster.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_network
 from typing import NamedTuple
 
@@ -39,7 +39,7 @@ class ClusterDns(NamedTuple):
         return Pod("kube-system", "coredns", {"k8s-app": "kube-dns"}, "", ip, ports)
 
     def filters(
-        self, policies: Iterable[Object], pods: Iterable[Pod], namespaces: Mapping[str, Mapping[str, str]]
+        self, policies: Iterable[Object], pods: Sequence[Pod], namespaces: Mapping[str, Mapping[str, str]]
     ) -> list[QueryFilter]:
         """Return what drops the forbidden queries of ``pods``, this node's. A starting pod has an empty IP.
 

@@ -16,7 +16,7 @@ from minik8s.proxy.policies.dns import ClusterDns, starting_pod
 from minik8s.proxy.policies.gate import Gate
 from minik8s.proxy.policies.interface import Decisions
 from minik8s.proxy.policies.ruleset import PODS
-from minik8s.proxy.policies.selection import Pod, verdicts
+from minik8s.proxy.policies.selection import Peers, Pod, PodIndex, verdicts
 from minik8s.proxy.sync_runner import run_bounded_frequency
 
 log = logging.getLogger(__name__)
@@ -52,10 +52,12 @@ class Enforcer:
         self._node = node
         self._gate = gate
         self._stand_ins: list[standins.StandIn] = []
-        self._ingress_address = ""
         self._backend_name = backend
         self._backend = backends.BACKENDS[backend].create(family)
         self._pods: dict[str, Pod] = {}
+        self._local: dict[str, Pod] = {}  # those of this node
+        self._index = PodIndex()  # all pods, and the stand-ins
+        self._peers: Peers | None = None  # what the latest rules were computed from
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._triggered = asyncio.Event()
         self._syncing = asyncio.Lock()
@@ -68,13 +70,27 @@ class Enforcer:
 
     def pod_changed(self, obj: Object) -> None:
         """Record a pod update, and trigger a sync only if it changes something that policies depend on."""
-        self._record(self._pods, meta.key(obj), Pod.read(obj, self._family))
+        self._record_pod(meta.key(obj), Pod.read(obj, self._family))
         if self._dns is not None:
             self._record(self._starting, meta.key(obj), starting_pod(obj, self._node))
 
     def pod_deleted(self, obj: Object) -> None:
-        self._record(self._pods, meta.key(obj), None)
+        self._record_pod(meta.key(obj), None)
         self._record(self._starting, meta.key(obj), None)
+
+    def _record_pod(self, key: str, pod: Pod | None) -> None:
+        old = self._pods.get(key)
+        if old == pod:
+            return
+        if old is not None:
+            del self._pods[key]
+            self._index.remove(old)
+        if pod is not None:
+            self._pods[key] = pod
+            self._index.add(pod)
+        self._record(self._local, key, pod if pod and pod.node == self._node else None)
+        if self._peers is None or self._peers.is_affected(old, pod):
+            self.trigger()
 
     def _record(self, pods: dict[str, Pod], key: str, pod: Pod | None) -> None:
         if pods.get(key) == pod:
@@ -98,8 +114,11 @@ class Enforcer:
     def stand_ins_changed(self, stand_ins: list[standins.StandIn], ingress_address: str) -> None:
         """Record the pods that the built-in Ingress controller counts as, if its address is of this family."""
         if stand_ins != self._stand_ins and (ip := address(ingress_address, self._family)):
+            for each in self._stand_ins:
+                self._record_pod(f"{each.namespace}/", None)
+            for each in stand_ins:
+                self._record_pod(f"{each.namespace}/", Pod(each.namespace, "", each.labels, "", str(ip)))
             self._stand_ins = stand_ins
-            self._ingress_address = str(ip)
             self.trigger()
 
     # --- the kernel ---------------------------------------------------------------------------------------------
@@ -173,13 +192,13 @@ class Enforcer:
     async def _write(self, policies: list[Object]) -> set[tuple[str, str]]:
         """Write the rules, and return the key and the IP of each pod that they cover."""
         started = time.monotonic()
-        stand_ins = [Pod(each.namespace, "", each.labels, "", self._ingress_address) for each in self._stand_ins]
         namespaces = standins.with_namespaces(self._namespaces, self._stand_ins)
-        isolation = verdicts(policies, [*self._pods.values(), *stand_ins], namespaces, self._node, self._family)
-        covered = {(key, pod.ip) for key, pod in self._pods.items() if pod.ip in isolation}
+        self._peers = Peers(self._index, namespaces, self._family)
+        isolation = verdicts(policies, list(self._local.values()), self._peers)
+        covered = {(key, pod.ip) for key, pod in self._local.items() if pod.ip in isolation}
         dns = None
         if self._dns is not None:
-            local = [pod for pod in (*self._pods.values(), *self._starting.values()) if pod.node == self._node]
+            local = [*self._local.values(), *self._starting.values()]
             dns = self._dns.filters(policies, local, self._namespaces)
         await self._backend.write(Decisions(isolation, self._interface, dns))
         log.debug("policies: %d pods in %.3f s", len(isolation), time.monotonic() - started)
@@ -209,8 +228,10 @@ def _follow_stand_ins(enforcers: Sequence[Enforcer], client: Client, ingress_add
     classes = Informer(client.resource("networking.k8s.io/v1", "ingressclasses"), transform=_strip_to_class)
     ingresses = Informer(client.resource("networking.k8s.io/v1", "ingresses"), transform=_strip_to_class)
 
+    ingresses.add_index("class", lambda ingress: [standins.class_of(ingress)])
+
     def changed(_: Object) -> None:
-        stand_ins = standins.active(ingresses.list(), classes.list())
+        stand_ins = standins.needed(lambda name: ingresses.count("class", name) > 0 and classes.get(name) is None)
         for enforcer in enforcers:
             enforcer.stand_ins_changed(stand_ins, ingress_address)
 

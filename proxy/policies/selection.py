@@ -5,7 +5,7 @@ policies' rules is allowed. hostNetwork pods count as the node: no selector matc
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from ipaddress import ip_address
 from typing import NamedTuple
@@ -14,6 +14,7 @@ from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.apimachinery.addresses import address
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import Selector, from_label_selector
+from minik8s.kubeclient.labelindex import required_labels
 from minik8s.proxy.policies.addresses import Range, block, contains, everywhere, merged
 
 INGRESS = "Ingress"
@@ -71,25 +72,78 @@ class Pod(NamedTuple):
         return number, number
 
 
-class _PodIndex:
-    """An index of the cluster's pods of one IP ``family``. Each selector is evaluated once per namespace."""
+class PodIndex:
+    """Pods by namespace and label, so that a selector is tested only on those with its rarest required label."""
 
-    def __init__(self, pods: Iterable[Pod], namespaces: Mapping[str, Mapping[str, str]], family: int) -> None:
-        self.namespaces = namespaces
-        self.family = family
-        self._by_namespace: dict[str, list[Pod]] = defaultdict(list)
+    def __init__(self, pods: Iterable[Pod] = ()) -> None:
+        #: By namespace, and by namespace, label and value. The inner key is a pod's name.
+        self._groups: dict[tuple[str, ...], dict[str, Pod]] = {}
         for pod in pods:
-            self._by_namespace[pod.namespace].append(pod)
-        self._selected: dict[tuple[str, Selector], list[Pod]] = {}
+            self.add(pod)
+
+    def add(self, pod: Pod) -> None:
+        """Add a pod. Any earlier version must have been removed."""
+        for group in _groups_of(pod):
+            self._groups.setdefault(group, {})[pod.name] = pod
+
+    def remove(self, pod: Pod) -> None:
+        for group in _groups_of(pod):
+            del self._groups[group][pod.name]
+            if not self._groups[group]:
+                del self._groups[group]
 
     def all(self) -> list[Pod]:
-        return [pod for pods in self._by_namespace.values() for pod in pods]
+        return [pod for group, pods in self._groups.items() if len(group) == 1 for pod in pods.values()]
+
+    def selected_by(self, policy: Object) -> list[Pod]:
+        namespace = policy["metadata"]["namespace"]
+        if (namespace,) not in self._groups:
+            return []
+        return self.select(namespace, from_label_selector(policy["spec"].get("podSelector") or {}))
 
     def select(self, namespace: str, selector: Selector) -> list[Pod]:
-        key = namespace, selector
-        if key not in self._selected:
-            self._selected[key] = [pod for pod in self._by_namespace.get(namespace, ()) if selector.matches(pod.labels)]
-        return self._selected[key]
+        groups = [(namespace,), *((namespace, *label) for label in required_labels(selector).items())]
+        rarest = min((self._groups.get(group, {}) for group in groups), key=len)
+        return [pod for pod in rarest.values() if selector.matches(pod.labels)]
+
+
+def _groups_of(pod: Pod) -> list[tuple[str, ...]]:
+    return [(pod.namespace,), *((pod.namespace, *label) for label in pod.labels.items())]
+
+
+class Peers:
+    """Looks up the cluster's pods of one IP ``family`` for one computation of the rules.
+
+    Each selector is evaluated once per namespace, and remembered: only a pod that one selects is in the rules.
+    """
+
+    def __init__(self, pods: PodIndex, namespaces: Mapping[str, Mapping[str, str]], family: int) -> None:
+        self.namespaces = namespaces
+        self.family = family
+        self._pods = pods
+        self._selected: dict[str, dict[Selector, list[Pod]]] = {}  # by namespace
+        self._has_read_all = False
+
+    def all(self) -> list[Pod]:
+        self._has_read_all = True
+        return self._pods.all()
+
+    def select(self, namespace: str, selector: Selector) -> list[Pod]:
+        selected = self._selected.setdefault(namespace, {})
+        if selector not in selected:
+            selected[selector] = self._pods.select(namespace, selector)
+        return selected[selector]
+
+    def is_affected(self, old: Pod | None, new: Pod | None) -> bool:
+        """Return whether a pod's change alters any answer given so far. None stands for a pod that does not exist."""
+        if old and new and (old.ip, old.ports) == (new.ip, new.ports):
+            selectors = self._selected.get(new.namespace, ())
+            return any(selector.matches(old.labels) != selector.matches(new.labels) for selector in selectors)
+        return self._has_read_all or any(
+            selector.matches(pod.labels)
+            for pod in filter(None, (old, new))
+            for selector in self._selected.get(pod.namespace, ())
+        )
 
     def of_peer(self, peer: Object, namespace: str) -> list[Pod]:
         """Return the pods that a policy peer selects.
@@ -108,7 +162,7 @@ class _PodIndex:
 class _Rule:
     """One entry of a policy's ``ingress`` or ``egress``."""
 
-    def __init__(self, rule: Object, peers: str, namespace: str, pods: _PodIndex) -> None:
+    def __init__(self, rule: Object, peers: str, namespace: str, pods: Peers) -> None:
         self._peers = rule.get(peers) or ()
         self.namespace = namespace
         self._pods = pods
@@ -181,12 +235,11 @@ class _Rule:
 
 
 class _Policy:
-    """A parsed NetworkPolicy. ``subjects`` are the pods that it selects."""
+    """A parsed NetworkPolicy."""
 
-    def __init__(self, policy: Object, pods: _PodIndex) -> None:
+    def __init__(self, policy: Object, pods: Peers) -> None:
         spec = policy["spec"]
         namespace = policy["metadata"]["namespace"]
-        self.subjects = pods.select(namespace, from_label_selector(spec.get("podSelector") or {}))
         self.types = spec.get("policyTypes") or ([INGRESS, EGRESS] if spec.get("egress") else [INGRESS])
         self._ingress = [_Rule(rule, "from", namespace, pods) for rule in spec.get("ingress") or ()]
         self._egress = [_Rule(rule, "to", namespace, pods) for rule in spec.get("egress") or ()]
@@ -223,31 +276,29 @@ class PodIsolation(NamedTuple):
     egress: tuple[Allowed, ...] | None
 
 
-def verdicts(
-    policies: Iterable[Object],
-    pods: Iterable[Pod],
-    namespaces: Mapping[str, Mapping[str, str]],
-    node: str,
-    family: int = 4,
-) -> dict[str, PodIsolation]:
-    """Return the traffic that NetworkPolicies allow for each pod on ``node``, keyed by its IP of ``family``.
+def verdicts(policies: Iterable[Object], local: Sequence[Pod], peers: Peers) -> dict[str, PodIsolation]:
+    """Return the traffic that NetworkPolicies allow for each of a node's pods, ``local``, keyed by its IP.
 
-    ``namespaces`` maps namespace names to their labels. An IP that appears in the status of two pods is omitted until
-    only one of them has it.
+    An IP that appears in the status of two pods is omitted until only one of them has it.
     """
-    index = _PodIndex(pods, namespaces, family)
+    applying = _applying(policies, local, peers)
+    by_ip: dict[str, PodIsolation | None] = {}
+    for pod in local:
+        verdict = _isolation(applying[pod.namespace, pod.name], pod.ports)
+        by_ip[pod.ip] = None if pod.ip in by_ip else verdict
+    return {ip: verdict for ip, verdict in by_ip.items() if verdict is not None}
+
+
+def _applying(policies: Iterable[Object], pods: Iterable[Pod], peers: Peers) -> dict[tuple[str, str], list[_Policy]]:
+    """Return the policies that select each pod, by its namespace and name. No other policy is parsed."""
+    index = PodIndex(pods)
     applying: dict[tuple[str, str], list[_Policy]] = defaultdict(list)
     for obj in policies:
-        policy = _Policy(obj, index)
-        for pod in policy.subjects:
-            if pod.node == node:
+        if subjects := index.selected_by(obj):
+            policy = _Policy(obj, peers)
+            for pod in subjects:
                 applying[pod.namespace, pod.name].append(policy)
-    by_ip: dict[str, PodIsolation | None] = {}
-    for pod in index.all():
-        if pod.node == node:
-            verdict = _isolation(applying.get((pod.namespace, pod.name), ()), pod.ports)
-            by_ip[pod.ip] = None if pod.ip in by_ip else verdict
-    return {ip: verdict for ip, verdict in by_ip.items() if verdict is not None}
+    return applying
 
 
 def _isolation(policies: Iterable[_Policy], ports: NamedPorts) -> PodIsolation:
@@ -257,23 +308,17 @@ def _isolation(policies: Iterable[_Policy], ports: NamedPorts) -> PodIsolation:
 
 
 def allowed_ports(
-    policies: Iterable[Object], clients: Iterable[Pod], server: Pod, namespaces: Mapping[str, Mapping[str, str]]
+    policies: Iterable[Object], clients: Sequence[Pod], server: Pod, namespaces: Mapping[str, Mapping[str, str]]
 ) -> list[tuple[Pod, list[Ports]]]:
     """Return each of the ``clients`` with the ports of the IPv4 pod ``server`` that its egress policies allow.
 
     The clients need no IP.
     """
-    peers = _PodIndex([server], namespaces, 4)
+    applying = _applying(policies, clients, Peers(PodIndex([server]), namespaces, 4))
     address, _ = server.range
-    by_namespace: dict[str, list[tuple[Selector, list[Ports]]]] = defaultdict(list)
-    for obj in policies:
-        policy = _Policy(obj, peers)
-        if EGRESS in policy.types:
-            ports = [kind for kind, ranges in policy.egress.items() if contains(ranges, address)]
-            selector = from_label_selector(obj["spec"].get("podSelector") or {})
-            by_namespace[obj["metadata"]["namespace"]].append((selector, ports))
     allowed = []
     for client in clients:
-        applying = [ports for selector, ports in by_namespace[client.namespace] if selector.matches(client.labels)]
-        allowed.append((client, [kind for ports in applying for kind in ports] if applying else [ANYTHING]))
+        egress = [policy.egress for policy in applying[client.namespace, client.name] if EGRESS in policy.types]
+        ports = [kind for each in egress for kind, ranges in each.items() if contains(ranges, address)]
+        allowed.append((client, ports if egress else [ANYTHING]))
     return allowed

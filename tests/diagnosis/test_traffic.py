@@ -169,7 +169,8 @@ def test_policies_are_judged_as_the_proxy_enforces_them():
         rules = policy(app, **{direction: [rule]})
         connection = Connection(Peer.for_pod(source), Peer.for_pod(WEB), 8080)
         own, other = connection.ends(direction)
-        verdict = selection.verdicts([rules], map(selection.Pod.read, (WEB, source)), NAMESPACES, "node-1")[own.ip]
+        pods = [*map(selection.Pod.read, (WEB, source))]
+        verdict = selection.verdicts([rules], pods, selection.Peers(selection.PodIndex(pods), NAMESPACES, 4))[own.ip]
         enforced = any(
             protocol in ("", "tcp")
             and (not numbers or any(low <= 8080 <= high for low, high in numbers))

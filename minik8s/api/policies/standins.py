@@ -4,7 +4,7 @@ It serves the classes ``nginx`` and ``traefik`` while they have no IngressClass.
 controller by its namespace or labels, so the built-in one gets those of the real one's default installation.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
 from minik8s.apimachinery import meta
@@ -37,9 +37,17 @@ _BY_CLASS = {
 
 def active(ingresses: Iterable[Object], classes: Iterable[Object]) -> list[StandIn]:
     """Return the pods of the controllers whose class an Ingress uses, although no such IngressClass exists."""
-    used = {each["spec"].get("ingressClassName") or meta.annotations(each).get(CLASS_ANNOTATION) for each in ingresses}
-    missing = used - set(map(meta.name, classes))
-    return [stand_in for name, stand_in in _BY_CLASS.items() if name in missing]
+    missing = set(map(class_of, ingresses)) - set(map(meta.name, classes))
+    return needed(missing.__contains__)
+
+
+def needed(is_missing: Callable[[str], bool]) -> list[StandIn]:
+    """Like :func:`active`, given the test of whether a class is used and does not exist."""
+    return [stand_in for name, stand_in in _BY_CLASS.items() if is_missing(name)]
+
+
+def class_of(ingress: Object) -> str:
+    return (ingress.get("spec") or {}).get("ingressClassName") or meta.annotations(ingress).get(CLASS_ANNOTATION) or ""
 
 
 def with_namespaces(

@@ -8,7 +8,7 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.proxy.policies.selection import ANYTHING, Allowed, Pod, PodIsolation, verdicts
+from minik8s.proxy.policies.selection import ANYTHING, Allowed, Peers, Pod, PodIndex, PodIsolation, verdicts
 
 NODE = "here"
 NAMESPACES = {name: {"ns": name, "kubernetes.io/metadata.name": name} for name in "xyz"}
@@ -33,7 +33,11 @@ def policy(spec: Object, namespace: str = "x", name: str = "policy") -> Object:
 
 
 def judged(*policies: Object, pods: list[Object] = PODS, node: str = NODE) -> dict[str, PodIsolation]:
-    return verdicts(policies, [read for obj in pods if (read := Pod.read(obj))], NAMESPACES, node)
+    return verdicts_on(node, policies, [read for obj in pods if (read := Pod.read(obj))], NAMESPACES)
+
+
+def verdicts_on(node: str, policies: list[Object], pods: list[Pod], namespaces: Any) -> dict[str, PodIsolation]:
+    return verdicts(policies, [each for each in pods if each.node == node], Peers(PodIndex(pods), namespaces, 4))
 
 
 def allows(policies: tuple[Allowed, ...] | None, other: str, protocol: str, port: int) -> bool:

@@ -11,8 +11,8 @@ import yaml
 
 from minik8s.apimachinery.meta import Object
 from minik8s.proxy.policies.ruleset import SHARED, Chains, chains, removal_input, restore_input
-from minik8s.proxy.policies.selection import Pod, verdicts
-from tests.proxy.policies.cluster import judged, policy
+from minik8s.proxy.policies.selection import Pod
+from tests.proxy.policies.cluster import judged, policy, verdicts_on
 
 DATA = Path(__file__).parent / "testdata"
 
@@ -28,7 +28,7 @@ def read(line: Object) -> Pod:
 @pytest.mark.parametrize("name", sorted(path.stem for path in DATA.glob("*.yaml")))
 def test_policy_rules_match_the_golden_file(name: str) -> None:
     told = yaml.safe_load((DATA / f"{name}.yaml").read_text())
-    found = verdicts(told["policies"], map(read, told["pods"]), told["namespaces"], "here")
+    found = verdicts_on("here", told["policies"], [*map(read, told["pods"])], told["namespaces"])
     text = restore_input(chains(found), (), hooks=SHARED)
     golden = DATA / f"{name}.rules"
     if os.environ.get("UPDATE_GOLDEN"):
