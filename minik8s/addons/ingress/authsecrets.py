@@ -1,7 +1,7 @@
 """Watches the Secrets that basic authentication names, each by itself, so that no other Secret is held in memory."""
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Iterable
 
 from minik8s.addons.ingress.annotations.htpasswd import Passwords
 from minik8s.addons.ingress.annotations.settings import BasicAuth
@@ -11,44 +11,53 @@ from minik8s.kubeclient.informer import without_managed_fields
 
 
 class AuthSecrets:
-    """The passwords in Secrets, by ``namespace/name``. ``changed`` is called when one is first known, or changes."""
+    """The passwords in Secrets, by ``namespace/name``.
 
-    def __init__(self, client: Client, changed: Callable[[], None]) -> None:
+    ``changed`` is called with a Secret's users when it is first known, or changes.
+    """
+
+    def __init__(self, client: Client, changed: Callable[[Iterable[str]], None]) -> None:
         self._secrets = client.resource("v1", "secrets")
         self._changed = changed
+        self._users: dict[str, set[str]] = {}
         self._informers: dict[str, Informer] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
         #: By Secret, and by whether it is read as a map.
         self._parsed: dict[str, dict[bool, Passwords]] = {}
 
-    def keep(self, keys: Collection[str]) -> None:
-        """Watch these Secrets, and no others."""
-        for key in self._informers.keys() - keys:
+    def hold(self, key: str, user: str) -> None:
+        """Watch a Secret for the Ingress ``user``."""
+        self._users.setdefault(key, set()).add(user)
+        if key not in self._informers:
+            namespace, name = meta.split_key(key)
+            informer = Informer(
+                self._secrets,
+                namespace=namespace,
+                field_selector=f"metadata.name={name}",
+                transform=without_managed_fields,
+            )
+            self._informers[key] = informer
+            self._tasks[key] = asyncio.create_task(self._follow(key, informer))
+
+    def release(self, key: str, user: str) -> None:
+        """Undo ``hold``, and stop watching a Secret that then has no user."""
+        self._users[key].discard(user)
+        if not self._users[key]:
+            del self._users[key]
             del self._informers[key]
             self._tasks.pop(key).cancel()
             self._parsed.pop(key, None)
-        for key in keys:
-            if key not in self._informers:
-                namespace, name = meta.split_key(key)
-                informer = Informer(
-                    self._secrets,
-                    namespace=namespace,
-                    field_selector=f"metadata.name={name}",
-                    transform=without_managed_fields,
-                )
-                self._informers[key] = informer
-                self._tasks[key] = asyncio.create_task(self._follow(key, informer))
 
     async def _follow(self, key: str, informer: Informer) -> None:
         def changed(_: object) -> None:
             self._parsed.pop(key, None)
-            self._changed()
+            self._changed(self._users.get(key, ()))
 
         informer.on_any(changed)
         async with asyncio.TaskGroup() as group:
             group.create_task(informer.run())
             await informer.wait_synced()
-            self._changed()
+            self._changed(self._users.get(key, ()))
 
     def is_known(self, key: str) -> bool:
         """Return whether a watched Secret has been looked up, whether or not it exists."""
@@ -75,6 +84,6 @@ class AuthSecrets:
 
     async def stop(self) -> None:
         """Stop all watches, and wait for them to end."""
-        tasks = list(self._tasks.values())
-        self.keep(())
-        await asyncio.gather(*tasks, return_exceptions=True)
+        for task in self._tasks.values():
+            task.cancel()
+        await asyncio.gather(*self._tasks.values(), return_exceptions=True)

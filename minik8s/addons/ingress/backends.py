@@ -1,5 +1,6 @@
 """Resolves Service ports to their endpoints, and balances over them round-robin."""
 
+from collections import Counter
 from collections.abc import Callable, Container, Iterable
 from ipaddress import IPv4Address
 
@@ -63,6 +64,7 @@ class Backends:
         self._slices_of = slices_of
         self._local = local
         self._backends: dict[Target, Backend] = {}
+        self._users: Counter[Target] = Counter()
         #: The targets that depend on each *source*: a Service's key, or a name outside the cluster.
         self.by_source: dict[str, set[Target]] = {}
         self._sources: dict[Target, set[str]] = {}
@@ -94,11 +96,18 @@ class Backends:
             removed.update(set(before) - set(backend.endpoints))
         return removed
 
-    def keep(self, targets: Container[Target]) -> None:
-        """Drop every cached backend that is not in ``targets``."""
-        for target in [target for target in self._backends if target not in targets]:
-            del self._backends[target]
-            self._forget_sources(target)
+    def hold(self, targets: Iterable[Target]) -> None:
+        """Note one more user of each of these backends."""
+        self._users.update(targets)
+
+    def release(self, targets: Iterable[Target]) -> None:
+        """Undo ``hold``, and drop the backends that then have no user."""
+        for target in targets:
+            self._users[target] -= 1
+            if self._users[target] <= 0:
+                del self._users[target]
+                self._backends.pop(target, None)
+                self._forget_sources(target)
 
     def _add_source(self, target: Target, source: str) -> None:
         self._sources.setdefault(target, set()).add(source)

@@ -93,14 +93,26 @@ class Certificates:
 
     def update(self, hosts: dict[str, str], secrets: dict[str, Object | None]) -> None:
         """Replace the certificates. ``hosts`` comes from :func:`wanted`, and ``secrets`` has each Secret it names."""
-        versions = {key: secret["metadata"]["resourceVersion"] if secret else "" for key, secret in secrets.items()}
-        self._loaded = {
-            key: self._loaded[key] if self._versions.get(key) == versions[key] else _context_or_error(secret)
-            for key, secret in secrets.items()
-        }
-        self._versions = versions
+        self.forget(self._loaded.keys() - secrets.keys())
+        self.replace(list(self._by_host), hosts, secrets)
+
+    def replace(self, outdated: Iterable[str], hosts: dict[str, str], secrets: dict[str, Object | None]) -> None:
+        """Like :meth:`update`, but keep the certificates of all hosts that are not ``outdated``."""
+        for key, secret in secrets.items():
+            version = secret["metadata"]["resourceVersion"] if secret else ""
+            if self._versions.get(key) != version:
+                self._versions[key] = version
+                self._loaded[key] = _context_or_error(secret)
+        for host in outdated:
+            self._by_host.pop(host, None)
         outcomes = {host: self._loaded.get(key) for host, key in hosts.items()}
-        self._by_host = {host: tls for host, tls in outcomes.items() if isinstance(tls, ssl.SSLContext)}
+        self._by_host |= {host: tls for host, tls in outcomes.items() if isinstance(tls, ssl.SSLContext)}
+
+    def forget(self, keys: Iterable[str]) -> None:
+        """Drop what was loaded from these Secrets, which no host uses any more."""
+        for key in keys:
+            self._versions.pop(key, None)
+            self._loaded.pop(key, None)
 
     def error(self, key: str) -> str:
         """Return the error from loading the Secret with this key, or an empty string."""

@@ -1,6 +1,11 @@
-"""The Ingress controller: builds the proxy's routes, and reports each Ingress's address and problems."""
+"""The Ingress controller: builds the proxy's routes, and reports each Ingress's address and problems.
+
+Ingresses affect each other only through a host that they share, or by competing for the default backend. So a change
+rebuilds only the Ingresses that are connected to it in these ways.
+"""
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 
 from minik8s.addons.ingress import certificates, routes
@@ -13,13 +18,19 @@ from minik8s.addons.ingress.authsecrets import AuthSecrets
 from minik8s.addons.ingress.backends import SERVICE_LABEL, Address, Backend, Backends
 from minik8s.addons.ingress.externalnames import ExternalNames
 from minik8s.addons.ingress.heads import Head
+from minik8s.api.policies.standins import class_of
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Controller, EventRecorder, InformerFactory
 from minik8s.kubeclient.informer import without_managed_fields
 
 _API = "networking.k8s.io/v1"
-_CLASS_ANNOTATION = "kubernetes.io/ingress.class"
+#: Stands among the hosts for the default backend. No host has this name.
+_DEFAULT = "/"
+#: Changes are collected before a rebuild: longer after a large one, in the process that also carries the traffic.
+_REBUILD_DELAY = 0.01
+_REBUILD_DELAY_PER_INGRESS = 0.0005
+_MAX_REBUILD_DELAY = 1.0
 #: Delay before a problem is reported, since a Service or Secret is often created just after its Ingress.
 _REPORT_DELAY = 3.0
 #: The classes that most manifests name.
@@ -52,7 +63,6 @@ class IngressController:
         host_address: str = "",
     ):
         self._stand_in_classes = _STAND_IN_CLASSES if stand_in else ()
-        self._ports = ports
         self._controller = controller
         self._status_entry = point
         self._certificates = certs
@@ -65,6 +75,8 @@ class IngressController:
         self.secrets = informers.informer("v1", "secrets", field_selector=f"type={certificates.SECRET_TYPE}")
         self.slices.add_index("service", lambda obj: filter(None, [_service_of(obj)]))
         self.ingresses.add_index("service", _services)
+        self.ingresses.add_index("host", _hosts)
+        self.ingresses.add_index("secret", _secret_keys)
         self._external_names = ExternalNames(self._service_changed, host_address)
         self.backends = Backends(
             self.services.get,
@@ -75,7 +87,13 @@ class IngressController:
         )
         self._auth_secrets = AuthSecrets(client, self._rebuild_soon)
         self._served: dict[str, Served] = {}
-        self._routes, self._conflicts = table.build((), Site(self.backends.get))
+        self._changed: set[str] = set()  # Ingresses that the routes do not reflect yet
+        self._secret_users: Counter[str] = Counter()  # of TLS Secrets
+        self._tls_hosts: set[bytes] = set()
+        self._site = Site(self.backends.get, self._tls_hosts, *ports)
+        self._routes, _ = table.build((), self._site)
+        self._conflicts: dict[str, list[routes.Conflict]] = {}  # by the Ingress that loses
+        self._rebuild_delay = _REBUILD_DELAY
         self._api = client.resource(_API, "ingresses")
         self.events = EventRecorder(client, "ingress-controller")
         self.loop = Controller("ingress", self.reconcile, workers=2, subject=self.ingresses.get)
@@ -87,9 +105,10 @@ class IngressController:
         self.on_gone: Callable[[set[Address]], None] = lambda endpoints: None
         #: Set once the rules are known.
         self.ready = asyncio.Event()
-        for informer in (self.ingresses, self.classes, self.secrets):
-            informer.on_any(lambda _: self._rebuild_soon())
+        self.ingresses.on(self._on_ingress, self._on_ingress_update, self._on_ingress)
         self.ingresses.on(delete=lambda ingress: self._forget(meta.key(ingress)))
+        self.classes.on_any(lambda _: self._rebuild_soon(self.ingresses.keys()))
+        self.secrets.on_any(lambda secret: self._rebuild_users("secret", secret))
         self.services.on(self._on_service, self._on_service, self._on_service)
         self.services.on_any(lambda obj: self._service_changed(meta.key(obj)))
         self.slices.on_any(lambda obj: self._service_changed(_service_of(obj)))
@@ -133,59 +152,112 @@ class IngressController:
 
     def _on_service(self, *versions: Object) -> None:
         if any(_traefik_annotations(service) for service in versions):
-            self._rebuild_soon()
+            self._rebuild_users("service", versions[0])
+
+    def _on_ingress(self, ingress: Object) -> None:
+        self._rebuild_soon([meta.key(ingress)])
+
+    def _on_ingress_update(self, old: Object, new: Object) -> None:
+        if _routing_fields(old) != _routing_fields(new):
+            self._on_ingress(new)
+        else:
+            self.loop.queue.add(meta.key(new))
+
+    def _rebuild_users(self, index: str, obj: Object) -> None:
+        self._rebuild_soon(map(meta.key, self.ingresses.by_index(index, meta.key(obj))))
 
     def _forget(self, key: str) -> None:
         self._reported.pop(key, None)
         self._problems_since.pop(key, None)
         self._announced.discard(key)
 
-    def _rebuild_soon(self) -> None:
-        """Schedule a rebuild of the routes, debounced so that a burst of changes causes only one."""
-        if self._rebuild_timer is None:
-            self._rebuild_timer = asyncio.get_running_loop().call_later(0.01, self._rebuild)
+    # --- the routes
+
+    def _rebuild_soon(self, keys: Iterable[str]) -> None:
+        """Schedule a rebuild for these Ingresses, debounced so that a burst of changes causes only one."""
+        self._changed.update(keys)
+        if self._changed and self._rebuild_timer is None:
+            self._rebuild_timer = asyncio.get_running_loop().call_later(self._rebuild_delay, self._rebuild)
 
     def _rebuild(self) -> None:
-        """Rebuild the routes and certificates from the caches, and queue every Ingress."""
+        """Rebuild the routes and certificates of the changed Ingresses and of those connected, and queue them all."""
         if self._rebuild_timer is not None:
             self._rebuild_timer.cancel()
         self._rebuild_timer = None
         if self.informers.unsynced():
             return
 
-        ours = [ingress for ingress in self.ingresses.list() if self.is_ours(ingress)]
-        self._served = {meta.key(ingress): self._read(ingress) for ingress in ours}
-        all_served = list(self._served.values())
-        self._auth_secrets.keep({served.settings.auth.secret for served in all_served if served.settings.auth})
+        keys, hosts = self._connected(self._changed)
+        ours = [ingress for ingress in map(self.ingresses.get, sorted(keys)) if ingress and self.is_ours(ingress)]
+        all_served = [self._read(ingress) for ingress in ours]
+        self._replace_served(keys, all_served)
         for served in all_served:
             self._add_passwords(served)
-        site = Site(self.backends.get, table.tls_hosts(all_served), *self._ports)
-        self._routes, self._conflicts = table.build(all_served, site)
 
-        targets: set[routes.Target] = set()
-        secret_keys: set[str] = set()
-        for ingress in ours:
-            targets.update(routes.target(ingress, backend) for backend in routes.backends(ingress))
-            secret_keys.update(f"{ingress['metadata']['namespace']}/{name}" for name in _secret_names(ingress))
-        self.backends.keep(targets)
+        host_names = {host.encode() for host in hosts}
+        built, conflicts = table.build(all_served, self._site)
+        self._routes.replace(host_names, built, with_default=_DEFAULT in hosts)
+        self._tls_hosts -= host_names
+        self._tls_hosts |= table.tls_hosts(all_served)
+        secrets = {key: self.secrets.get(key) for ingress in ours for key in _secret_keys(ingress)}
+        self._certificates.replace(hosts, certificates.wanted(ours), secrets)
+
+        for key in sorted(keys):
+            self._conflicts.pop(key, None)
+            self.loop.queue.add(key)
+        for conflict in conflicts:
+            self._conflicts.setdefault(conflict.ingress, []).append(conflict)
+        self._changed.clear()
+        self._rebuild_delay = min(_REBUILD_DELAY + len(ours) * _REBUILD_DELAY_PER_INGRESS, _MAX_REBUILD_DELAY)
+
+    def _connected(self, changed: Iterable[str]) -> tuple[set[str], set[str]]:
+        """Return these Ingresses with all of ours that shared hosts connect them to, or did; and the hosts."""
+        keys = set(changed)
+        hosts: set[str] = set()
+        pending = [self._served[key].ingress for key in keys if key in self._served]
+        pending += filter(self.is_ours, filter(None, map(self.ingresses.get, keys)))
+        while pending:
+            for host in _hosts(pending.pop()) - hosts:
+                hosts.add(host)
+                for other in self.ingresses.by_index("host", host):
+                    if meta.key(other) not in keys and self.is_ours(other):
+                        keys.add(meta.key(other))
+                        pending.append(other)
+        return keys, hosts
+
+    def _replace_served(self, keys: Iterable[str], all_served: list[Served]) -> None:
+        """Replace the Ingresses ``keys``, and let go of the backends and Secrets that only their old versions used."""
+        previous = [self._served.pop(key) for key in keys if key in self._served]
+        for served in all_served:
+            self._served[served.key] = served
+            self.backends.hold(_targets(served.ingress))
+            self._secret_users.update(_secret_keys(served.ingress))
+            if served.settings.auth:
+                self._auth_secrets.hold(served.settings.auth.secret, served.key)
+        for old in previous:
+            self.backends.release(_targets(old.ingress))
+            for key in _secret_keys(old.ingress):
+                self._secret_users[key] -= 1
+                if not self._secret_users[key]:
+                    del self._secret_users[key]
+                    self._certificates.forget([key])
+            auth = self._served[old.key].settings.auth if old.key in self._served else None
+            if old.settings.auth and (auth is None or auth.secret != old.settings.auth.secret):
+                self._auth_secrets.release(old.settings.auth.secret, old.key)
         self._external_names.keep(self.backends.by_source)
-        self._certificates.update(certificates.wanted(ours), {key: self.secrets.get(key) for key in secret_keys})
-
-        for ingress in self.ingresses.list():
-            self.loop.queue.add(meta.key(ingress))
 
     # --- one Ingress --------------------------------------------------------------------------------------------
 
     def is_ours(self, ingress: Object) -> bool:
         """Return whether the Ingress's class names this controller, or is a missing class that it stands in for."""
-        ingress_class = self.classes.get(_class_name(ingress))
+        ingress_class = self.classes.get(class_of(ingress))
         if ingress_class is None:
-            return _class_name(ingress) in self._stand_in_classes
+            return class_of(ingress) in self._stand_in_classes
         return bool((ingress_class.get("spec") or {}).get("controller") == self._controller)
 
     def _read(self, ingress: Object) -> Served:
         """Parse the annotations of an Ingress of ours, and those that Traefik would read on its Services."""
-        stand_in = _class_name(ingress) if self.classes.get(_class_name(ingress)) is None else ""
+        stand_in = class_of(ingress) if self.classes.get(class_of(ingress)) is None else ""
         parsed = settings.read(ingress, stand_in=stand_in)
         if stand_in == "traefik":
             for key in sorted(_services(ingress)):
@@ -217,7 +289,7 @@ class IngressController:
             self._forget(key)
             return
         served = self._served.get(key)
-        if self._is_outdated(served, ingress):
+        if key in self._changed or (served is not None and served.waiting):
             return  # the rebuild of the routes queues it again
 
         self._record_problems(key, ingress, frozenset(self.problems(ingress)))
@@ -233,15 +305,9 @@ class IngressController:
             patch = {"status": {"loadBalancer": {"ingress": wanted or None}}}
             await self._api.patch(name, patch, namespace, subresource="status")
 
-    def _is_outdated(self, served: Served | None, ingress: Object) -> bool:
-        """Return whether the routes do not reflect this version of the Ingress yet."""
-        if served is None:
-            return self.is_ours(ingress)
-        return not self.is_ours(ingress) or served.waiting or served.ingress is not ingress
-
     def _announce_stand_in(self, key: str, ingress: Object, served: Served | None) -> None:
         """Record an event when we begin or cease to stand in for the Ingress's class."""
-        name = _class_name(ingress)
+        name = class_of(ingress)
         if served is None:
             if key in self._announced and name in self._stand_in_classes:
                 message = f"IngressClass {name} exists, so the built-in controller leaves this Ingress"
@@ -273,7 +339,7 @@ class IngressController:
 
     def problems(self, ingress: Object) -> Iterable[Problem]:
         """Yield (reason, message) for everything that keeps part or all of the Ingress from being served."""
-        name = _class_name(ingress)
+        name = class_of(ingress)
         namespace = ingress["metadata"]["namespace"]
         if not self.is_ours(ingress):
             if name and self.classes.get(name) is None:
@@ -291,11 +357,10 @@ class IngressController:
             error = self._certificates.error(f"{namespace}/{secret}")
             if error:
                 yield "CertificateNotServed", f"Secret {secret}: {error}"
-        for conflict in self._conflicts:
-            if conflict.ingress == meta.key(ingress):
-                # Do not reveal object names from another namespace.
-                holder = conflict.holder if conflict.holder.startswith(f"{namespace}/") else "one of another namespace"
-                yield "PathTaken", f"{conflict.what} belongs to an older Ingress, {holder}"
+        for conflict in self._conflicts.get(meta.key(ingress), ()):
+            # Do not reveal object names from another namespace.
+            holder = conflict.holder if conflict.holder.startswith(f"{namespace}/") else "one of another namespace"
+            yield "PathTaken", f"{conflict.what} belongs to an older Ingress, {holder}"
 
 
 def _annotation_problems(parsed: settings.Settings) -> Iterator[Problem]:
@@ -316,9 +381,26 @@ def _traefik_annotations(service: Object | None) -> dict[str, str]:
     return {name: value for name, value in annotations.items() if name.startswith(TRAEFIK)}
 
 
-def _class_name(ingress: Object) -> str:
-    annotated = (ingress["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION)
-    return (ingress.get("spec") or {}).get("ingressClassName") or annotated or ""
+def _routing_fields(ingress: Object) -> tuple[object, ...]:
+    return ingress.get("spec"), meta.annotations(ingress), routes.age(ingress)
+
+
+def _hosts(ingress: Object) -> set[str]:
+    """Return what an Ingress may compete for: the hosts of its rules and certificates, and the default backend."""
+    spec = ingress.get("spec") or {}
+    hosts = {host for host, _ in routes.http_paths(ingress)}
+    hosts.update(host for entry in spec.get("tls") or () for host in entry.get("hosts") or ())
+    if spec.get("defaultBackend"):
+        hosts.add(_DEFAULT)
+    return set(map(str.lower, hosts))
+
+
+def _secret_keys(ingress: Object) -> set[str]:
+    return {f"{meta.namespace(ingress)}/{name}" for name in _secret_names(ingress)}
+
+
+def _targets(ingress: Object) -> set[routes.Target]:
+    return {routes.target(ingress, backend) for backend in routes.backends(ingress)}
 
 
 def _secret_names(ingress: Object) -> set[str]:
@@ -327,8 +409,7 @@ def _secret_names(ingress: Object) -> set[str]:
 
 def _services(ingress: Object) -> set[str]:
     """Return the keys of the Services that an Ingress routes to."""
-    targets = (routes.target(ingress, backend) for backend in routes.backends(ingress))
-    return {f"{target.namespace}/{target.service}" for target in targets if target.service}
+    return {f"{target.namespace}/{target.service}" for target in _targets(ingress) if target.service}
 
 
 def _service_of(endpoint_slice: Object) -> str | None:

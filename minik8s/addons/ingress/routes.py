@@ -86,6 +86,17 @@ class Routes[T]:
         self._default = default
         self._cache: dict[tuple[bytes, bytes], T | None] = {}
 
+    def replace(self, hosts: Iterable[bytes], other: Routes[T], *, with_default: bool) -> None:
+        """Take over what ``other`` has, or lacks, for these hosts."""
+        for host in hosts:
+            if host in other._hosts:
+                self._hosts[host] = other._hosts[host]
+            else:
+                self._hosts.pop(host, None)
+        if with_default:
+            self._default = other._default
+        self._cache.clear()
+
     def find(self, host: bytes, url: bytes) -> T | None:
         """Return the Service port for a Host header, which may have a port, and a URL. Raises :class:`BadPath`."""
         try:
@@ -149,12 +160,12 @@ class Conflict(NamedTuple):
 
 def by_age(ingresses: Iterable[Object]) -> list[Object]:
     """Return the objects oldest first, with ties broken by namespace and name."""
-
-    def age(ingress: Object) -> tuple[str, str, str]:
-        meta = ingress["metadata"]
-        return meta.get("creationTimestamp") or "", meta["namespace"], meta["name"]
-
     return sorted(ingresses, key=age)
+
+
+def age(obj: Object) -> tuple[str, str, str]:
+    meta = obj["metadata"]
+    return meta.get("creationTimestamp") or "", meta["namespace"], meta["name"]
 
 
 def build(ingresses: Iterable[Object]) -> tuple[Routes[Target], list[Conflict]]:

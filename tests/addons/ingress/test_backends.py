@@ -48,7 +48,10 @@ def test_service_change_returns_the_removed_endpoints() -> None:
     slices[0] = endpoint_slice("web", 1, endpoint("10.0.0.2"))
     assert web.changed("default/web") == {("10.0.0.1", 1)}
     assert backend.endpoints == (("10.0.0.2", 1),)
-    web.keep(set())
+    web.hold([TARGET, TARGET])
+    web.release([TARGET])
+    assert web.get(TARGET) is backend
+    web.release([TARGET])
     assert web.get(TARGET) is not backend
 
 
@@ -90,7 +93,7 @@ def test_an_external_name_follows_a_service_of_another_namespace() -> None:
     services["shop/api"] = alias("web.default.svc.cluster.local")
     assert web.changed("shop/api") == {("10.0.0.1", 8080)}
     assert "circle" in backend.error
-    web.keep(())
+    web.release([TARGET])
     assert web.by_source == {}
 
 

@@ -10,7 +10,7 @@ from minik8s.addons.ingress.backends import Backend
 from minik8s.addons.ingress.gatewayapi import GROUP
 from minik8s.addons.ingress.gatewayapi.matching import Entry, Listener, Match, Port, Unsupported
 from minik8s.addons.ingress.gatewayapi.rules import Rule, WeightedBackend, read_filters, read_timeout
-from minik8s.addons.ingress.routes import Target, by_age
+from minik8s.addons.ingress.routes import Target, age
 from minik8s.apimachinery import selectors
 from minik8s.apimachinery.meta import Object
 
@@ -79,6 +79,15 @@ class ListenerState:
 
 
 @dataclass
+class AttachedRoute:
+    """What one route has added: the listeners that count it, its entries by table and host, and its Service ports."""
+
+    listeners: list[ListenerState] = field(default_factory=list)
+    entries: list[tuple[Listener, str, Entry]] = field(default_factory=list)
+    targets: set[Target] = field(default_factory=set)
+
+
+@dataclass
 class Attached:
     """The result of attaching HTTPRoutes to Gateways. Gateways and routes are keyed by ``namespace/name``.
 
@@ -86,14 +95,31 @@ class Attached:
     - ``secrets``: the TLS Secret for each hostname, by (Gateway, port).
     - ``listeners``: the state of each Gateway's listeners.
     - ``route_conditions``: each route's status conditions, as (parentRef, conditions) pairs.
-    - ``targets``: the Service ports that the routes refer to.
+    - ``routes``: what each route has added, so that it can be detached.
     """
 
     ports: dict[tuple[str, int], Port] = field(default_factory=dict)
     secrets: dict[tuple[str, int], dict[str, str]] = field(default_factory=dict)
     listeners: dict[str, list[ListenerState]] = field(default_factory=dict)
     route_conditions: dict[str, list[tuple[Object, list[Condition]]]] = field(default_factory=dict)
-    targets: set[Target] = field(default_factory=set)
+    routes: dict[str, AttachedRoute] = field(default_factory=dict)
+
+    def attach(self, route: Object, cluster: ClusterState) -> set[Target]:
+        """Add a route that is not attached yet, and return the Service ports that it refers to."""
+        self.routes[key_of(route)] = AttachedRoute()
+        with _skip_if_malformed(route):
+            _attach_route(route, cluster, self)
+        return self.routes[key_of(route)].targets
+
+    def detach(self, key: str) -> set[Target]:
+        """Remove a route if it is attached, and return the Service ports that it referred to."""
+        self.route_conditions.pop(key, None)
+        route = self.routes.pop(key, AttachedRoute())
+        for state in route.listeners:
+            state.attached -= 1
+        for table, host, entry in route.entries:
+            table.remove(host, entry)
+        return route.targets
 
 
 def attach(gateways: Iterable[Object], routes: Iterable[Object], world: ClusterState) -> Attached:
@@ -106,9 +132,8 @@ def attach(gateways: Iterable[Object], routes: Iterable[Object], world: ClusterS
         result.listeners[key_of(gateway)] = []
         with _skip_if_malformed(gateway):
             _add_listeners(gateway, world, result)
-    for age, route in enumerate(by_age(routes)):
-        with _skip_if_malformed(route):
-            _attach_route(route, age, world, result)
+    for route in routes:
+        result.attach(route, world)
     return result
 
 
@@ -235,21 +260,19 @@ def _is_permitted(kind: str, referrer: Object, reference: Object, grants: Iterab
 # --- routes ---------------------------------------------------------------------------------------------------------
 
 
-def _attach_route(route: Object, age: int, cluster: ClusterState, result: Attached) -> None:
+def _attach_route(route: Object, cluster: ClusterState, result: Attached) -> None:
     """Attach a route to each of its parents that is ours, and record its conditions for that parent."""
     namespace = route["metadata"]["namespace"]
     for parent in route["spec"].get("parentRefs") or ():
         gateway = f"{parent.get('namespace') or namespace}/{parent['name']}"
         if not _refers_to(parent, GROUP, "Gateway") or gateway not in result.listeners:
             continue
-        accepted = _attach_to(gateway, parent, route, age, cluster, result)
+        accepted = _attach_to(gateway, parent, route, cluster, result)
         resolved = _backends_resolved(route, cluster)
         result.route_conditions.setdefault(key_of(route), []).append((parent, [accepted, resolved]))
 
 
-def _attach_to(
-    gateway: str, parent: Object, route: Object, age: int, cluster: ClusterState, result: Attached
-) -> Condition:
+def _attach_to(gateway: str, parent: Object, route: Object, cluster: ClusterState, result: Attached) -> Condition:
     """Add a route to the listeners that one parentRef selects, and return its Accepted condition."""
     selected = [state for state in result.listeners[gateway] if _selects(parent, state.spec)]
     if not selected:
@@ -261,16 +284,18 @@ def _attach_to(
     host_lists = [common_hosts(state.spec.get("hostname") or "", hostnames) for state in allowed]
     if not any(host_lists):
         return _not_accepted("NoMatchingListenerHostname", "no listener matches a hostname of this route")
+    added = result.routes[key_of(route)]
     try:
-        rules = [_parse_rule(route, rule, cluster, result) for rule in route["spec"].get("rules") or ()]
+        rules = [_parse_rule(route, rule, cluster, added) for rule in route["spec"].get("rules") or ()]
     except Unsupported as error:
         return _not_accepted("UnsupportedValue", f"not served here: {error}")
 
     for state, hosts in zip(allowed, host_lists, strict=True):
         if hosts:
             state.attached += 1
+            added.listeners.append(state)
             if state.open:
-                _add_entries(result.ports[gateway, state.spec["port"]], state.spec, hosts, rules, age)
+                _add_entries(result.ports[gateway, state.spec["port"]], state.spec, hosts, rules, route, added)
     return _ACCEPTED
 
 
@@ -279,15 +304,18 @@ def _selects(parent: Object, listener: Object) -> bool:
     return parent.get("sectionName") in (None, "", listener["name"]) and parent.get("port") in (None, listener["port"])
 
 
-def _add_entries(port: Port, listener: Object, hosts: list[str], rules: list[_ParsedRule], age: int) -> None:
-    """Add a route's rules to a listener's table. ``age``, the route's rank by creation time, breaks ties."""
+def _add_entries(
+    port: Port, listener: Object, hosts: list[str], rules: list[_ParsedRule], route: Object, added: AttachedRoute
+) -> None:
+    """Add a route's rules to a listener's table, and note them in ``added``. The route's age breaks ties."""
     table = port.listeners[(listener.get("hostname") or "").lower().encode()]
     for number, (rule, matches) in enumerate(rules):
         on_listener = replace(rule, scheme=_SCHEMES[listener["protocol"]], port=listener["port"])
         for match in matches:
-            entry = Entry(match, (age, number), on_listener.action)
+            entry = Entry(match, (age(route), number), on_listener.action)
             for host in hosts:
                 table.add(host, entry)
+                added.entries.append((table, host, entry))
 
 
 def _allows(gateway: str, listener: Object, route: Object, cluster: ClusterState) -> bool:
@@ -319,10 +347,10 @@ def _covers(wildcard: str, host: str) -> bool:
     return wildcard.startswith("*.") and host.removeprefix("*").endswith(wildcard[1:]) and host != wildcard
 
 
-def _parse_rule(route: Object, spec: Object, cluster: ClusterState, result: Attached) -> _ParsedRule:
-    """Parse one rule of a route, and add its backends to ``result.targets``. Raises :class:`Unsupported`."""
+def _parse_rule(route: Object, spec: Object, cluster: ClusterState, added: AttachedRoute) -> _ParsedRule:
+    """Parse one rule of a route, and add its backends to ``added.targets``. Raises :class:`Unsupported`."""
     choices = [_parse_backend(route, reference, cluster) for reference in spec.get("backendRefs") or ()]
-    result.targets.update(choice.target for choice in choices if choice.target is not None)
+    added.targets.update(choice.target for choice in choices if choice.target is not None)
     rule = Rule("", 0, cluster.backend_of, choices)
     rule.timeout = read_timeout(spec.get("timeouts") or {})
     read_filters(spec.get("filters") or (), rule)
@@ -342,6 +370,15 @@ def _parse_backend(route: Object, reference: Object, cluster: ClusterState) -> W
 def _target(route: Object, reference: Object) -> Target:
     namespace = reference.get("namespace") or route["metadata"]["namespace"]
     return Target(namespace, reference["name"], reference.get("port") or 0)
+
+
+def services_of(route: Object) -> Iterator[str]:
+    """Yield the keys of the Services that a route names."""
+    with _skip_if_malformed(route):
+        for rule in route["spec"].get("rules") or ():
+            for reference in rule.get("backendRefs") or ():
+                target = _target(route, reference)
+                yield f"{target.namespace}/{target.service}"
 
 
 def _backends_resolved(route: Object, cluster: ClusterState) -> Condition:

@@ -10,7 +10,7 @@ from minik8s.addons.ingress.backends import Backends
 from minik8s.addons.ingress.certificates import Certificates
 from minik8s.addons.ingress.downstream import ClientProtocol, Find, ProxyState
 from minik8s.addons.ingress.gatewayapi import CONTROLLER, GROUP
-from minik8s.addons.ingress.gatewayapi.attachment import Attached, ClusterState, Condition, attach, key_of
+from minik8s.addons.ingress.gatewayapi.attachment import Attached, ClusterState, Condition, attach, key_of, services_of
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.apimachinery.addresspool import AddressPool, Unavailable
@@ -74,9 +74,36 @@ class GatewayController:
         self._certificates: dict[Place, Certificates] = {}
         self._unavailable: dict[Place, str] = {}
         self._changed = asyncio.Event()
-        watched = (self._classes, self._gateways, self._routes, self._grants, self._namespaces, services, secrets)
-        for informer in watched:
-            informer.on_any(lambda _: self._changed.set())
+        self._is_stale = True  # whether all routes must be attached anew
+        self._changed_routes: set[str] = set()
+        self._unreported: set[str] = set()  # routes whose status may differ from their conditions
+        #: What the attachment has looked at.
+        self._used_secrets: set[str] = set()
+        self._used_namespaces: set[str] = set()
+        self._routes.add_index("service", services_of)
+        self._routes.on_any(lambda route: self._on_routes([route]))
+        services.on(self._on_service, delete=self._on_service)
+        for informer in (self._classes, self._gateways, self._grants):
+            informer.on(self._invalidate, self._on_update, self._invalidate)
+        secrets.on_any(lambda secret: self._invalidate_if(meta.key(secret) in self._used_secrets))
+        self._namespaces.on_any(lambda namespace: self._invalidate_if(meta.name(namespace) in self._used_namespaces))
+
+    def _on_routes(self, routes: Iterable[Object]) -> None:
+        self._changed_routes.update(map(key_of, routes))
+        self._changed.set()
+
+    def _on_service(self, service: Object) -> None:
+        self._on_routes(self._routes.by_index("service", meta.key(service)))
+
+    def _on_update(self, old: Object, new: Object) -> None:
+        self._invalidate_if(old.get("spec") != new.get("spec"))
+
+    def _invalidate(self, _: Object) -> None:
+        self._invalidate_if(True)
+
+    def _invalidate_if(self, is_stale: bool) -> None:
+        self._is_stale = self._is_stale or is_stale
+        self._changed.set()
 
     async def run(self) -> None:
         """Sync listeners and statuses after every change, until cancelled."""
@@ -101,7 +128,7 @@ class GatewayController:
             await asyncio.gather(running, return_exceptions=True)
 
     async def _sync(self) -> None:
-        """Allocate addresses, rebuild the routing tables, update the listening sockets, and write every status."""
+        """Allocate addresses, update the routing tables and the listening sockets, and write what status changed."""
         classes = [c for c in self._classes.list() if c["spec"].get("controllerName") == CONTROLLER]
         class_names = set(map(meta.name, classes))
         ours = [gateway for gateway in self._gateways.list() if gateway["spec"].get("gatewayClassName") in class_names]
@@ -114,8 +141,10 @@ class GatewayController:
         addresses = {key_of(gateway): self._address(gateway) for gateway in gateways}
         self._addressed = set(addresses)
 
-        self._unavailable.clear()  # a port that was taken may be free by now
-        self._attach(gateways)
+        if self._is_stale or self._unavailable:
+            self._unavailable.clear()  # a port that was taken may be free by now
+            self._attach(gateways)
+        self._attach_changed()
         if await self._listen({key: address for key, address in addresses.items() if ipv4(address)}):
             self._attach(gateways)  # report the ports that could not be bound
 
@@ -123,8 +152,11 @@ class GatewayController:
             await self._write_status("gateways", gateway, _invalid_parameters_status(gateway))
         for gateway in gateways:
             await self._write_status("gateways", gateway, self._gateway_status(gateway, addresses[key_of(gateway)]))
-        for route in self._routes.list():
-            await self._write_status("httproutes", route, self._route_status(route))
+        for key in sorted(self._unreported):
+            route = self._routes.get(key)
+            if route is not None and key not in self._changed_routes:  # else the next sync reports it
+                await self._write_status("httproutes", route, self._route_status(route))
+            self._unreported.discard(key)
         for gateway_class in classes:
             await self._write_class_status(gateway_class)
 
@@ -139,17 +171,46 @@ class GatewayController:
             await self._write_status("gatewayclasses", gateway_class, {"conditions": status["conditions"]})
 
     def _attach(self, gateways: list[Object]) -> None:
-        cluster = ClusterState(
+        """Build the listeners anew, and attach all routes to them."""
+        self._used_secrets.clear()
+        self._used_namespaces.clear()
+        previous = self._attached
+        self._attached = attach(gateways, self._routes.list(), self._cluster())
+        for route in self._attached.routes.values():
+            self._backends.hold(route.targets)
+        for route in previous.routes.values():
+            self._backends.release(route.targets)
+        self._changed_routes.clear()
+        self._unreported.update(self._attached.routes)
+        self._is_stale = False
+
+    def _attach_changed(self) -> None:
+        """Replace the routes that have changed, or whose Services have come or gone."""
+        cluster = self._cluster()
+        for key in self._changed_routes:
+            previous_targets = self._attached.detach(key)
+            if (route := self._routes.get(key)) is not None:
+                self._backends.hold(self._attached.attach(route, cluster))
+            self._backends.release(previous_targets)
+        self._unreported |= self._changed_routes
+        self._changed_routes.clear()
+
+    def _cluster(self) -> ClusterState:
+        return ClusterState(
             grants=self._grants.list(),
             labels_of=self._labels_of,
             service_of=self._services.get,
-            certificate_of=lambda key: Certificates.problem(self._secrets.get(key)),
+            certificate_of=self._certificate_problem,
             backend_of=self._backends.get_direct,
             unavailable=self._unavailable,
         )
-        self._attached = attach(gateways, self._routes.list(), cluster)
+
+    def _certificate_problem(self, key: str) -> str:
+        self._used_secrets.add(key)
+        return Certificates.problem(self._secrets.get(key))
 
     def _labels_of(self, name: str) -> Mapping[str, str]:
+        self._used_namespaces.add(name)
         namespace = self._namespaces.get(name)
         return meta.labels(namespace) if namespace else {}
 
@@ -176,8 +237,9 @@ class GatewayController:
                 del self._servers[place]
                 self._certificates.pop(place, None)
         for place, hosts in tls.items():
-            certificates = self._certificates.setdefault(place, Certificates(self._make_default(), deep=True))
-            certificates.update(hosts, {key: self._secrets.get(key) for key in hosts.values()})
+            if place not in self._certificates:
+                self._certificates[place] = Certificates(self._make_default(), deep=True)
+            self._certificates[place].update(hosts, {key: self._secrets.get(key) for key in hosts.values()})
         for place, address in wanted.items():
             if place not in self._servers:
                 await self._open(place, address)

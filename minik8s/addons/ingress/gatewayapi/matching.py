@@ -1,6 +1,6 @@
 """Matches requests to HTTPRoute rules, in the Gateway API's order: host, path, method, headers, query, age."""
 
-from bisect import insort
+from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -143,7 +143,7 @@ def _pattern(text: str) -> Test:
     return test
 
 
-@dataclass
+@dataclass(eq=False)
 class Entry:
     """A routing table entry for one match of an HTTPRoute rule.
 
@@ -164,7 +164,18 @@ class Listener:
 
     def add(self, host: str, entry: Entry) -> None:
         """Insert an entry among those of a hostname, in order of precedence."""
-        insort(self.entries.setdefault(host.lower().encode(), []), entry, key=lambda e: (e.match.rank, e.order))
+        insort(self.entries.setdefault(host.lower().encode(), []), entry, key=_precedence)
+
+    def remove(self, host: str, entry: Entry) -> None:
+        name = host.lower().encode()
+        entries = self.entries[name]
+        del entries[entries.index(entry, bisect_left(entries, _precedence(entry), key=_precedence))]
+        if not entries:
+            del self.entries[name]
+
+
+def _precedence(entry: Entry) -> tuple[Any, ...]:
+    return entry.match.rank, entry.order
 
 
 class Port:
