@@ -191,13 +191,15 @@ class BaseProxier[Rules](ABC):
 
     async def _attempt(self, services: set[str], *, full: bool = False) -> list[PortId]:
         """Write these Services. If that fails, the next write has their previous rules."""
-        rules = self._rules.copy()
-        by_service = self._by_service.copy()
+        rules = {port_id: self._rules[port_id] for port_id in self._ids(services)}
+        by_service = {key: self._by_service[key] for key in services if key in self._by_service}
         try:
             ids = await self._write(services, full=full or self._is_half_written)
         except BaseException:
-            self._rules = rules
-            self._by_service = by_service
+            for key in services:
+                self._remove(key)
+            self._rules |= rules
+            self._by_service |= by_service
             self._is_half_written = True
             raise
         self._is_half_written = False
@@ -214,20 +216,27 @@ class BaseProxier[Rules](ABC):
     def _ids(self, services: Iterable[str]) -> list[PortId]:
         return [port_id for key in services for port_id in self._by_service.get(key, ())]
 
+    def _remove(self, key: str) -> list[PortId]:
+        """Forget a Service's rules, and return the ids of its ports."""
+        ids = self._by_service.pop(key, [])
+        for port_id in ids:
+            self._rules.pop(port_id, None)  # generating them may have failed
+        return ids
+
+    def _sorted_rules(self) -> dict[PortId, Rules]:
+        """Return all rules in an order that does not depend on that of the events, so that all nodes agree."""
+        return dict(sorted(self._rules.items()))
+
     def _regenerate(self, services: set[str]) -> list[PortId]:
         """Regenerate the rules of these Services and return the ids of their ports, including removed ones."""
         touched: list[PortId] = []
         for key in services:
-            for port_id in self._by_service.pop(key, ()):
-                touched.append(port_id)
-                del self._rules[port_id]
+            touched += self._remove(key)
             for port in self._tracker.ports(key):
                 port_id = (port.name, port.protocol)
                 self._by_service.setdefault(key, []).append(port_id)
                 self._rules[port_id] = self._port_rules(port, self._tracker.endpoints(key, port))
                 touched.append(port_id)
-        # Sort, so that nodes with the same Services have the same rules regardless of event order.
-        self._rules = dict(sorted(self._rules.items()))
         return sorted(set(touched))
 
     def _forget_stale_flows(self) -> None:

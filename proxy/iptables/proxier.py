@@ -53,7 +53,7 @@ class IptablesProxier(BaseProxier[PortRules]):
 
     def _restore_input(self, changed: list[PortId] | None, stale_chains: list[str]) -> str:
         settings = replace(self._settings, random_fully=self._has_random_fully)
-        return restore_input(self._rules, settings, changed=changed, stale_chains=stale_chains)
+        return restore_input(self._sorted_rules(), settings, changed=changed, stale_chains=stale_chains)
 
     async def _alive(self) -> bool:
         return await self._iptables.canary_alive()

@@ -54,7 +54,7 @@ class IpvsProxier(BaseProxier[dict[Place, Server]]):
         if full:
             await self._read_kernel()
         ids = self._regenerate(services)
-        wanted = servers.merged(self._rules.values())
+        wanted = servers.merged(self._sorted_rules().values())
         bound = {place.ip for place in wanted} - self._own_ips
         content = table.Content.of(wanted, bound, self._settings)
         has_new_addresses = self._content is None or bound != self._content.bound

@@ -1,4 +1,7 @@
-"""Generates the nftables chains and map elements of one Service port, without I/O. The rules match upstream's."""
+"""Generates the nftables chains and map elements of one Service port, without I/O.
+
+The rules match upstream's, except that a few endpoints need no map.
+"""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -14,6 +17,8 @@ from minik8s.proxy.service import ServicePort
 
 #: The longest comment that nftables accepts.
 _LONGEST_COMMENT = 128
+#: So few endpoints get a rule each. The kernel searches all of a table's maps to add one, which is quadratic in all.
+_MOST_WITHOUT_MAP = 8
 
 
 class Element(NamedTuple):
@@ -154,8 +159,10 @@ class _PartBuilder:
             yield from (f"{self._ip} saddr @{names.AFFINITY}{name} goto endpoint-{name}" for name in endpoint_names)
             entries = ", ".join(f"{number} : goto endpoint-{name}" for number, name in enumerate(endpoint_names))
             yield f"numgen random mod {count} vmap {{ {entries} }}"
-        elif count == 1:
-            yield self._dnat_rule(endpoints[0])
+        elif count <= _MOST_WITHOUT_MAP:
+            for number, endpoint in enumerate(endpoints[:-1]):
+                yield f"numgen random mod {count - number} == 0 {self._dnat_rule(endpoint)}"
+            yield self._dnat_rule(endpoints[-1])
         else:
             entries = ", ".join(f"{number} : {e.ip} . {e.port}" for number, e in enumerate(endpoints))
             yield (

@@ -13,7 +13,7 @@ from minik8s.proxy.nftables import names
 from minik8s.proxy.nftables.frame import frame
 from minik8s.proxy.nftables.kernel import Kernel, NftablesError
 from minik8s.proxy.nftables.part import Part, part
-from minik8s.proxy.nftables.table import Content, read, steps
+from minik8s.proxy.nftables.table import Claims, Content, read, steps
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
 from minik8s.proxy.syncer import BaseProxier
@@ -44,7 +44,7 @@ class NftablesProxier(BaseProxier[Part]):
         super().__init__(tracker, settings, **more)
         self._kernel = kernel or Kernel()
         self._table = Table(settings.family, names.TABLE)
-        self._written: Content | None = None  # None: unknown, after a failed write
+        self._written: Claims | None = None  # None: unknown, after a failed write
         self._is_recreated = False
         self._stale: dict[str, float] = {}
         self._service_cidrs: tuple[str, ...] = ()
@@ -60,25 +60,32 @@ class NftablesProxier(BaseProxier[Part]):
 
     async def _write(self, services: set[str], *, full: bool) -> list[PortId]:
         """Write the rules of the changed Services, or with ``full`` the whole table. Return the affected ports."""
+        old = self._parts(services)
         ids = self._regenerate(services)
-        before = self._written
-        wanted = Content.from_parts(self._rules.values())
+        claims = self._written
         self._written = None
         self._is_recreated &= self._failed_syncs > 0
         anew = self._failed_syncs >= _FAILURES_BEFORE_RECREATION and not self._is_recreated
         try:
-            if full or before is None:
+            if full or claims is None:
+                claims = Claims(self._rules)
+                wanted = Content.from_parts(self._sorted_rules().values())
                 before = await self._write_all(wanted, anew=anew)
-            elif before != wanted:
-                await self._kernel.write(steps(self._table, before, wanted))
+            else:
+                before, wanted = claims.replace(old, self._parts(services))
+                if before != wanted:
+                    await self._kernel.write(steps(self._table, before, wanted))
         except NftablesError as error:
             self._is_recreated |= anew and error.is_partly_applied
             _sync_failures.inc()
             raise
         self._is_recreated |= anew
-        self._written = wanted
+        self._written = claims
         await self._remove_stale(before.chains.keys() - wanted.chains.keys(), wanted)
         return ids
+
+    def _parts(self, services: set[str]) -> dict[PortId, Part]:
+        return {port_id: self._rules[port_id] for port_id in sorted(self._ids(services))}
 
     async def _write_all(self, wanted: Content, *, anew: bool) -> Content:
         """Write the whole table, and return what the kernel had. Session affinity survives.

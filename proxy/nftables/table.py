@@ -7,12 +7,13 @@ served throughout.
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from graphlib import TopologicalSorter
 
 from minik8s.proxy.nftables import names
 from minik8s.proxy.nftables.frame import shared_sets
 from minik8s.proxy.nftables.part import Element, Part
+from minik8s.proxy.tracker import PortId
 from minik8s.util.linux.nftcommands import Command, Ruleset, Set, Step, Table
 from minik8s.util.linux.nftvalues import ADDRESS
 
@@ -40,6 +41,35 @@ class Content:
             for key, value in part.elements.items():
                 elements.setdefault(key, value)
         return cls(elements, chains, frozenset(affinity))
+
+
+class Claims:
+    """Which ports claim each element, so that a change to some ports is computed without the others."""
+
+    def __init__(self, parts: Mapping[PortId, Part]) -> None:
+        self._claims: dict[tuple[str, str], dict[PortId, Element]] = {}
+        self._add(parts)
+
+    def replace(self, old: Mapping[PortId, Part], new: Mapping[PortId, Part]) -> tuple[Content, Content]:
+        """Replace some ports' parts. Return the content before and after, of only what those ports touch."""
+        keys = {key for part in (*old.values(), *new.values()) for key in part.elements}
+        before = self._content(old, keys)
+        for port_id, part in old.items():
+            for key in part.elements:
+                del self._claims[key][port_id]
+                if not self._claims[key]:
+                    del self._claims[key]
+        self._add(new)
+        return before, self._content(new, keys)
+
+    def _add(self, parts: Mapping[PortId, Part]) -> None:
+        for port_id, part in parts.items():
+            for key, element in part.elements.items():
+                self._claims.setdefault(key, {})[port_id] = element
+
+    def _content(self, parts: Mapping[PortId, Part], keys: Iterable[tuple[str, str]]) -> Content:
+        winners = {key: claims[min(claims)] for key in keys if (claims := self._claims.get(key))}
+        return replace(Content.from_parts(parts.values()), elements=winners)
 
 
 def read(table: Table, ruleset: Ruleset) -> tuple[set[str], Content]:

@@ -4,7 +4,9 @@
 """
 
 import os
+import random
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 import yaml
@@ -13,12 +15,15 @@ from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.nftables import names
 from minik8s.proxy.nftables.frame import frame
 from minik8s.proxy.nftables.part import part
-from minik8s.proxy.nftables.table import Content, steps
+from minik8s.proxy.nftables.proxier import NftablesProxier
+from minik8s.proxy.nftables.table import Claims, Content, steps
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
+from minik8s.proxy.tracker import ChangeTracker
 from minik8s.util.linux.nftcommands import Command, Table
-from tests.proxy.objects import scenario
+from tests.proxy.objects import endpoint_slice, scenario, service
 from tests.proxy.samples import DATA, WEB, endpoint
+from tests.security.growth import steps_of
 from tests.util.linux.nft import assert_same_as_nft
 
 NAMES = sorted(path.stem for path in DATA.glob("*.yaml"))
@@ -90,6 +95,67 @@ def test_first_service_wins_a_conflicting_address_and_port() -> None:
     )
     both = Content.from_parts(part(port, [endpoint(1)], Settings()) for port in (first, second))
     assert both.elements[names.SERVICE_IPS, "203.0.113.9 . tcp . 80"].verdict == f"goto external-{names.of_port(first)}"
+
+
+def test_a_change_to_some_ports_has_the_steps_of_comparing_whole_tables() -> None:
+    chance = random.Random(1)
+    parts = {}
+    claims = Claims(parts)
+
+    def texts(before: Content, wanted: Content) -> list[str]:
+        return sorted(command.text for step in steps(TABLE, before, wanted) for command in step)
+
+    for _ in range(200):
+        before = Content.from_parts(parts[key] for key in sorted(parts))
+        changed = [(f"default/s{i}", "tcp") for i in chance.sample(range(6), 2)]
+        old = {key: parts.pop(key) for key in changed if key in parts}
+        new = {}
+        for key in chance.sample(changed, chance.randrange(3)):
+            shared = {"external_ips": (f"203.0.113.{chance.randrange(2)}",), "affinity_seconds": chance.choice([0, 9])}
+            port = ServicePort(key[0], "", "tcp", f"10.96.0.{chance.randrange(5)}", 80, **shared)
+            endpoints = [replace(endpoint(i), local=i == 1) for i in range(chance.randrange(4))]
+            new[key] = part(port, endpoints, Settings())
+        parts |= new
+        assert texts(*claims.replace(old, new)) == texts(before, Content.from_parts(map(parts.get, sorted(parts))))
+
+
+def test_one_services_change_costs_the_same_beside_many() -> None:
+    def cost(count: int) -> int:
+        tracker = ChangeTracker("node")
+        proxier = NftablesProxier(tracker, Settings(), kernel=AsyncMock(**{"call.return_value": (set(), Content())}))
+
+        def change(number: int, port: int) -> None:
+            tracker.service_changed(service(f"s{number}", f"10.96.0.{number + 1}", [{"port": 80}]))
+            tracker.slice_changed(endpoint_slice(f"s{number}", {"": port}, [{"addresses": ["10.244.0.2"]}]))
+
+        def sync() -> None:
+            with pytest.raises(StopIteration):
+                proxier.sync().send(None)
+
+        for number in range(count):
+            change(number, 80)
+        sync()
+        change(0, 81)
+        return sum(steps for (file, _), steps in steps_of(sync).items() if "/proxy/" in file)
+
+    assert cost(100) <= 1.1 * cost(10)
+
+
+@pytest.mark.root
+@pytest.mark.binary("nft")
+@pytest.mark.parametrize(("family", "prefix"), [(4, "10.244.0."), (6, "fd00::")])
+def test_only_many_endpoints_get_a_map(family: int, prefix: str) -> None:
+    def rules(count: int) -> list[str]:
+        endpoints = [replace(endpoint(1), ip=f"{prefix}{i + 1}") for i in range(count)]
+        port = replace(WEB, cluster_ip=f"{prefix}99")
+        return part(port, endpoints, Settings(family=family)).chains[f"service-{names.of_port(port)}"]
+
+    assert [rule.partition(" meta")[0] for rule in rules(8)[-8:-1]] == [
+        f"numgen random mod {n} == 0" for n in range(8, 1, -1)
+    ]
+    assert "numgen random mod 9 map {" in rules(9)[-1]
+    own = Table(family, names.TABLE)
+    assert_same_as_nft([own.add(), own.add_chain("cases"), *own.add_rules("cases", [*rules(8), *rules(9)])])
 
 
 def test_chain_names_match_upstream_and_fit_the_nftables_limit() -> None:
