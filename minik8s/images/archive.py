@@ -40,7 +40,7 @@ from minik8s.images.streams import open_stream
 from minik8s.images.tarentries import open_tar
 from minik8s.util.formats import gostructs
 
-_MAX_ENTRIES = 100_000
+_MAX_ENTRIES = 25_000  # a layer takes at most four
 _MAX_NAMES = 32 << 20  # bytes of all names and link targets
 _MAX_LINKS = 10
 _CHUNK = 1 << 20  # bytes

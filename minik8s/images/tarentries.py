@@ -33,7 +33,8 @@ def open_tar(file: Any, *, is_seekable: bool = True) -> tarfile.TarFile:
 
     Reading raises ``tarfile.TarError`` for a damaged archive, and for one that exceeds a limit.
     """
-    return tarfile.open(fileobj=file, mode="r:" if is_seekable else "r|", tarinfo=Member, stream=True)  # type: ignore[call-overload]
+    mode: Any = "r:" if is_seekable else "r|"
+    return tarfile.open(fileobj=file, mode=mode, tarinfo=Member, stream=True)  # type: ignore[call-overload]
 
 
 class Member(tarfile.TarInfo):

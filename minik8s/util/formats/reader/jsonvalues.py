@@ -6,7 +6,14 @@ from typing import Any
 
 from minik8s.util.formats import jsonvalue
 from minik8s.util.formats.reader.scalars import json_number
-from minik8s.util.formats.reader.source import MAX_DEPTH, TOO_DEEP, ReadError, check_entries, may_have_too_many_entries
+from minik8s.util.formats.reader.source import (
+    MAX_DEPTH,
+    MAX_ENTRIES,
+    TOO_DEEP,
+    ReadError,
+    check_entries,
+    may_have_too_many_entries,
+)
 
 #: The integers that Go keeps exact, as int64 or uint64, and the longest text of one.
 _MIN_INTEGER = -(1 << 63)
@@ -58,10 +65,14 @@ def check_json_entries(text: str, source: str) -> None:
     unescaped = text.replace("\\\\", "").replace('\\"', "")
     outside = []
     quotes = 0
+    commas = 0
     for start in range(0, len(unescaped), _SLICE_CHARACTERS):
         pieces = unescaped[start : start + _SLICE_CHARACTERS].split('"')
         outside.append("0" * (quotes % 2) + "0".join(pieces[quotes % 2 :: 2]).translate(_NO_BLANKS))  # 0 for a string
         quotes += len(pieces) - 1
+        commas += outside[-1].count(",")
+        if commas > MAX_ENTRIES:  # the rest cannot change the outcome
+            break
     structure = _STRUCTURE.match("".join(outside))[0]  # type: ignore[index]
     check_entries(sum(map(structure.count, ",[{")) - structure.count("[]") - structure.count("{}"), source)
 
