@@ -1,6 +1,7 @@
 """Builds an API server's parts from its options and wires them together."""
 
 from pathlib import Path
+from typing import Any
 
 from minik8s.apimachinery.resources import RESOURCES, lookup
 from minik8s.apiserver.admission.chain import Chain
@@ -19,7 +20,7 @@ from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.flowcontrol import FlowControl
 from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.options import Options
-from minik8s.apiserver.registry import CONVERSIONS, STRATEGIES, unattended
+from minik8s.apiserver.registry import CONVERSIONS, STRATEGIES, Strategy, unattended
 from minik8s.apiserver.registry.core.service import ServiceStrategy
 from minik8s.apiserver.serving import checks
 from minik8s.apiserver.storage import Store
@@ -146,7 +147,8 @@ def _add_service_allocator(context: Context) -> None:
     endpoint = context.endpoints[services]
     endpoint.allocate = allocator.allocate
     endpoint.release = allocator.release
-    endpoint.strategy = ServiceStrategy(services, allocator.families)
+    strategy: Strategy[Any] = ServiceStrategy(services, allocator.families)
+    endpoint.strategy = strategy
 
 
 def _add_extensions(context: Context) -> None:

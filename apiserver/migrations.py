@@ -15,9 +15,9 @@ from minik8s.api.validation.alpha_annotations import validate_pod_tolerations
 from minik8s.api.validation.certificate_rules import validate_signer_domain
 from minik8s.api.validation.resource_rules import is_huge_pages
 from minik8s.api.validation.security import containers_with_path
-from minik8s.apimachinery import meta, quantity
+from minik8s.apimachinery import meta, quantity, v1
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
 #: The groups in which releases up to 0.7.0 stored objects that are invalid now. An update may keep their faults.
 GROUPS_WITH_STRICTER_RULES = frozenset({
@@ -25,7 +25,9 @@ GROUPS_WITH_STRICTER_RULES = frozenset({
 })  # fmt: skip
 
 
-def validate_unless_controlled(obj: Object, template: Object, path: str) -> list[FieldError]:
+def validate_unless_controlled(
+    obj: ReadOnlyObject, template: v1.PodTemplateSpec | v1.Pod, path: str
+) -> list[FieldError]:
     """Validate the pod template of ``obj`` at ``path``. A pod is its own template, with an empty path."""
     if meta.controller_of(obj) is not None:
         return []
@@ -41,7 +43,7 @@ def validate_unless_controlled(obj: Object, template: Object, path: str) -> list
     ]
 
 
-def _validate_signers(spec: Object, path: str) -> Iterator[FieldError]:
+def _validate_signers(spec: v1.PodSpec, path: str) -> Iterator[FieldError]:
     for i, volume in enumerate(spec.get("volumes") or ()):
         for j, source in enumerate((volume.get("projected") or {}).get("sources") or ()):
             for kind in ("clusterTrustBundle", "podCertificate"):
@@ -51,7 +53,7 @@ def _validate_signers(spec: Object, path: str) -> Iterator[FieldError]:
                     )
 
 
-def _validate_init_resizes(spec: Object, path: str) -> list[FieldError]:
+def _validate_init_resizes(spec: v1.PodSpec, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for i, container in enumerate(spec.get("initContainers") or ()):
         for j, policy in enumerate(container.get("resizePolicy") or ()):
@@ -62,7 +64,7 @@ def _validate_init_resizes(spec: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_devices(spec: Object, path: str) -> list[FieldError]:
+def _validate_devices(spec: v1.PodSpec, path: str) -> list[FieldError]:
     if spec.get("hostUsers") is not False:
         return []
     return [
@@ -72,7 +74,7 @@ def _validate_devices(spec: Object, path: str) -> list[FieldError]:
     ]
 
 
-def _validate_pod_resources(spec: Object, path: str) -> list[FieldError]:
+def _validate_pod_resources(spec: v1.PodSpec, path: str) -> list[FieldError]:
     if "resources" not in spec:
         return []
     if (spec.get("os") or {}).get("name") == "windows":
@@ -86,7 +88,7 @@ def _validate_pod_resources(spec: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def keep_stored_pod_defaults(spec: Object, old_spec: Object) -> None:
+def keep_stored_pod_defaults(spec: v1.PodSpec, old_spec: v1.PodSpec) -> None:
     """Before an updated pod spec is defaulted, keep the pull policies that 0.6.0 and earlier chose for its images.
 
     Another policy would roll out a workload whose manifest has not changed.
@@ -101,13 +103,13 @@ def keep_stored_pod_defaults(spec: Object, old_spec: Object) -> None:
             holder[policy] = former_default
 
 
-def _image_users(spec: Object) -> Iterator[tuple[str | None, Object, str, str]]:
+def _image_users(spec: v1.PodSpec) -> Iterator[tuple[str | None, Object, str, str]]:
     """Yield each container and image volume: its name, its object, and the fields of its image and pull policy."""
     for container in containers_of(spec):
-        yield container.get("name"), container, "image", "imagePullPolicy"
+        yield container.get("name"), meta.untyped(container), "image", "imagePullPolicy"
     for volume in spec.get("volumes") or ():
         if "image" in volume:
-            yield volume.get("name"), volume["image"], "reference", "pullPolicy"
+            yield volume.get("name"), meta.untyped(volume["image"]), "reference", "pullPolicy"
 
 
 def _former_pull_policy(image: str) -> str:

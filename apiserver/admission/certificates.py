@@ -5,7 +5,9 @@ Upstream: ``plugin/pkg/admission/certificates``.
 """
 
 from base64 import b64decode
+from typing import Any, Final
 
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import forbidden_field, invalid, quote
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.authentication.user import MASTERS_GROUP
@@ -14,7 +16,7 @@ from minik8s.apiserver.authorization.authorizer import Authorizer
 
 _GROUP = "certificates.k8s.io"
 _REQUESTS = "certificatesigningrequests"
-_FIELDS = ("username", "uid", "groups", "extra")
+_FIELDS: Final = ("username", "uid", "groups", "extra")
 _CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
 
 
@@ -26,13 +28,12 @@ class CertificateRequestor(Plugin):
     resources = frozenset({_REQUESTS})
     handles = frozenset({"CREATE"})
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[v1.CertificateSigningRequest]) -> None:
         if attributes.resource_path != _REQUESTS or attributes.obj is None:
             return
         spec = attributes.obj.setdefault("spec", {})
         user = attributes.user
-        for field in _FIELDS:
-            spec.pop(field, None)
+        meta.copy_fields(spec, {}, *_FIELDS)  # drop what the client says of itself
         spec["username"] = user.name
         if user.uid:
             spec["uid"] = user.uid
@@ -56,14 +57,14 @@ class _SignerAuthorization(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.CertificateSigningRequest]) -> None:
         if attributes.resource_path != f"{_REQUESTS}/{self.subresource}" or not self.concerned(attributes):
             return
         signer = ((attributes.old or {}).get("spec") or {}).get("signerName", "")
         if not await _is_authorized_for_signer(self._authorizer, attributes, self.verb, signer):
             raise attributes.forbidden(f"user not permitted to {self.refusal} requests with signerName {quote(signer)}")
 
-    def concerned(self, attributes: Attributes) -> bool:
+    def concerned(self, attributes: Attributes[v1.CertificateSigningRequest]) -> bool:
         return True
 
 
@@ -82,7 +83,7 @@ class CertificateSigning(_SignerAuthorization):
     refusal = "sign"
     subresource = "status"
 
-    def concerned(self, attributes: Attributes) -> bool:
+    def concerned(self, attributes: Attributes[v1.CertificateSigningRequest]) -> bool:
         """Return whether the certificate or the conditions changed; other status fields need no permission on the
         signer.
         """
@@ -91,7 +92,9 @@ class CertificateSigning(_SignerAuthorization):
         return any(new.get(field) != old.get(field) for field in ("certificate", "conditions"))
 
 
-async def _is_authorized_for_signer(authorizer: Authorizer, attributes: Attributes, verb: str, signer: str) -> bool:
+async def _is_authorized_for_signer(
+    authorizer: Authorizer, attributes: Attributes[Any], verb: str, signer: str
+) -> bool:
     """Return whether the user has the permission ``verb`` on the signer, or on all signers of its domain."""
     for name in (signer, signer.partition("/")[0] + "/*"):
         if await authorizer.permits(attributes.user, Action(verb, _GROUP, "signers", name=name)):
@@ -109,7 +112,7 @@ class ClusterTrustBundleAttest(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.ClusterTrustBundle]) -> None:
         if attributes.resource_path != "clustertrustbundles" or attributes.obj is None:
             return
         signer = attributes.obj["spec"].get("signerName", "")
@@ -126,11 +129,11 @@ class PodCertificateSigning(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.PodCertificateRequest]) -> None:
         if attributes.resource_path != "podcertificaterequests/status":
             return
-        new = attributes.obj or {}
-        old = attributes.old or {}
+        new = attributes.obj or {"metadata": {}}
+        old = attributes.old or {"metadata": {}}
         is_changed = (new.get("status") or {}) != (old.get("status") or {})
         signer = (old.get("spec") or {}).get("signerName", "")
         if is_changed and not await _is_authorized_for_signer(self._authorizer, attributes, "sign", signer):
@@ -146,7 +149,7 @@ class CertificateSubjectRestriction(Plugin):
     resources = frozenset({_REQUESTS})
     handles = frozenset({"CREATE"})
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.CertificateSigningRequest]) -> None:
         if attributes.resource_path != _REQUESTS or attributes.obj is None:
             return
         spec = attributes.obj["spec"]

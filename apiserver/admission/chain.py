@@ -5,17 +5,17 @@ Upstream: ``k8s.io/apiserver/pkg/admission``. The plugins are in ``admission``.
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from typing import Any
+from typing import Any, Generic
 
 from minik8s.apimachinery import errors
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, ObjectT
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.authentication.user import User
 
 
-class Attributes:
+class Attributes(Generic[ObjectT]):
     """The request that admission sees. ``operation`` is CREATE, UPDATE, DELETE or CONNECT; ``old`` is the stored
-    object.
+    object. A plugin names the kind that it handles, as in ``Attributes[v1.Pod]``, so that mypy checks its fields.
     """
 
     __slots__ = (
@@ -28,8 +28,8 @@ class Attributes:
         self,
         operation: str,
         resource: Resource,
-        obj: Object | None,
-        old: Object | None,
+        obj: ObjectT | None,
+        old: ObjectT | None,
         user: User,
         *,
         namespace: str = "",
@@ -65,7 +65,7 @@ class Attributes:
 
     def forbidden(self, reason: str) -> errors.StatusError:
         """Build the 403 for this operation, naming the object by ``generateName`` if it has no name yet."""
-        metadata = (self.obj or {}).get("metadata") or {}
+        metadata = (self.obj.get("metadata") if self.obj else None) or {}
         name = self.name or metadata.get("name") or metadata.get("generateName") or "Unknown"
         return errors.forbidden(self.resource, name, reason)
 
@@ -79,10 +79,10 @@ class Plugin:
     others. The plugin must still check the group and the subresource.
     """
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[Any]) -> None:
         """Run the mutating phase, which may change ``attributes.obj``."""
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[Any]) -> None:
         """Run the validating phase, which must not change the object."""
 
 

@@ -3,10 +3,10 @@ status.
 """
 
 from collections.abc import Iterator
+from typing import Any
 
-from minik8s.api import resourceclaims
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.authentication.user import User
@@ -25,10 +25,10 @@ class AdminAccess(Plugin):
 
     resources = frozenset({_CLAIMS, _TEMPLATES})
 
-    def __init__(self, namespaces: Lister) -> None:
+    def __init__(self, namespaces: Lister[v1.Namespace]) -> None:
         self._namespaces = namespaces
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[Any]) -> None:
         if attributes.resource.group != _GROUP or attributes.obj is None:
             return
         if attributes.resource_path == f"{_CLAIMS}/status":
@@ -37,8 +37,10 @@ class AdminAccess(Plugin):
             wants_admin = [] if any(granted) else _allocated_admin_access(attributes.obj)
         elif attributes.operation == "CREATE" and attributes.resource_path in (_CLAIMS, _TEMPLATES):
             path = "spec.devices.requests"
-            spec = attributes.obj["spec"]
-            wants_admin = _requests_admin_access(spec if attributes.resource_path == _CLAIMS else spec["spec"])
+            claim: v1.ResourceClaim = attributes.obj
+            template: v1.ResourceClaimTemplate = attributes.obj
+            spec = claim["spec"] if attributes.resource_path == _CLAIMS else template["spec"]["spec"]
+            wants_admin = _requests_admin_access(spec)
         else:
             return
         if True not in wants_admin:
@@ -50,15 +52,14 @@ class AdminAccess(Plugin):
             raise invalid(attributes.resource, attributes.name, [forbidden_field(field_path, why)])
 
 
-def _requests_admin_access(spec: Object) -> list[bool]:
+def _requests_admin_access(spec: v1.ResourceClaimSpec) -> list[bool]:
     requests = (spec.get("devices") or {}).get("requests") or ()
     return [bool((request.get("exactly") or {}).get("adminAccess")) for request in requests]
 
 
-def _allocated_admin_access(claim: Object | None) -> list[bool]:
-    return [
-        bool(result.get("adminAccess")) for result in resourceclaims.results(resourceclaims.allocation(claim or {}))
-    ]
+def _allocated_admin_access(claim: v1.ResourceClaim | None) -> list[bool]:
+    allocation = ((claim or {}).get("status") or {}).get("allocation") or {}
+    return [bool(result.get("adminAccess")) for result in (allocation.get("devices") or {}).get("results") or ()]
 
 
 class ClaimStatus(Plugin):
@@ -72,7 +73,7 @@ class ClaimStatus(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.ResourceClaim]) -> None:
         if attributes.resource_path != f"{_CLAIMS}/status" or attributes.resource.group != _GROUP:
             return
         new = (attributes.obj or {}).get("status") or {}
@@ -85,14 +86,16 @@ class ClaimStatus(Plugin):
         if errors:
             raise invalid(attributes.resource, attributes.name, errors)
 
-    def _binding_errors(self, attributes: Attributes) -> Iterator[FieldError]:
+    def _binding_errors(self, attributes: Attributes[v1.ResourceClaim]) -> Iterator[FieldError]:
         action = Action(attributes.verb, _GROUP, _CLAIMS, "binding")
         if not self._authorizer.allows(attributes.user, action):
             needed = f'resource="{_CLAIMS}/binding", verb="{action.verb}" permission'
             why = f"changing status.allocation or status.reservedFor requires {needed}"
             yield forbidden_field("status.allocation", f"{why}: {forbidden(attributes.user, action).message}")
 
-    def _device_errors(self, attributes: Attributes, new: Object, old: Object) -> Iterator[FieldError]:
+    def _device_errors(
+        self, attributes: Attributes[v1.ResourceClaim], new: v1.ResourceClaimStatus, old: v1.ResourceClaimStatus
+    ) -> Iterator[FieldError]:
         """Yield an error for each driver whose entries in ``status.devices`` the user changed without permission.
 
         The user needs the verb ``arbitrary-node:VERB`` on the driver. ``associated-node:VERB`` is enough for a pod
@@ -114,7 +117,7 @@ class ClaimStatus(Plugin):
                 yield forbidden_field("status.devices", why)
 
 
-def _runs_on_allocated_node(user: User, allocation: Object) -> bool:
+def _runs_on_allocated_node(user: User, allocation: v1.AllocationResult) -> bool:
     """Return whether the user is a pod's service account on the one node that has the allocated devices."""
     nodes = user.extra.get(_NODE_NAME_EXTRA) or ()
     if len(nodes) != 1 or not user.name.startswith("system:serviceaccount:"):

@@ -4,8 +4,7 @@ A Service with an external IP intercepts all traffic from nodes and pods to that
 off or rejects every user. Unless the admission flags name it, a minik8s cluster exempts its administrators.
 """
 
-from typing import Any
-
+from minik8s.apimachinery import v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
@@ -23,7 +22,7 @@ class DenyServiceExternalIPs(Plugin):
     def __init__(self, authorizer: Authorizer | None = None) -> None:
         self._authorizer = authorizer
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.Service]) -> None:
         if attributes.resource.group or attributes.resource_path != "services":
             return
         if _external_ips(attributes.obj) <= _external_ips(attributes.old):
@@ -36,5 +35,5 @@ class DenyServiceExternalIPs(Plugin):
             )
 
 
-def _external_ips(service: dict[str, Any] | None) -> set[str]:
+def _external_ips(service: v1.Service | None) -> set[str]:
     return set(((service or {}).get("spec") or {}).get("externalIPs") or ())

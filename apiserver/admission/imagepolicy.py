@@ -2,7 +2,8 @@
 
 import orjson
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.webhooks.generic import GenericWebhook, WebhookError
 from minik8s.util.formats.shapes import mismatch
@@ -24,7 +25,7 @@ class ImagePolicyWebhook(Plugin):
 
     resources = frozenset({"pods"})
 
-    def __init__(self, configuration: Object) -> None:
+    def __init__(self, configuration: ReadOnlyObject) -> None:
         if problem := mismatch(configuration, {"imagePolicy": _SETTINGS}):
             raise ValueError(f"{_NAME}: {problem}")
         settings = configuration.get("imagePolicy") or {}
@@ -35,9 +36,9 @@ class ImagePolicyWebhook(Plugin):
         self._default_allow = bool(settings.get("defaultAllow"))
         backoff = _duration(settings, "retryBackoff", 500, _MAX_BACKOFF_MILLISECONDS) / 1000
         self._webhook = GenericWebhook(f"{_NAME}: kubeConfigFile", settings["kubeConfigFile"], backoff=backoff)
-        self._cache: dict[bytes, tuple[float, Object]] = {}
+        self._cache: dict[bytes, tuple[float, ReadOnlyObject]] = {}
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.Pod]) -> None:
         pod = attributes.obj
         if pod is None or attributes.resource_path not in _CONTAINERS:
             return
@@ -64,7 +65,7 @@ class ImagePolicyWebhook(Plugin):
             raise attributes.forbidden(f"image policy webhook backend denied one or more images: {reason}")
         raise attributes.forbidden("one or more images rejected by webhook backend")
 
-    async def _review(self, spec: Object) -> Object:
+    async def _review(self, spec: ReadOnlyObject) -> ReadOnlyObject:
         key = orjson.dumps(spec)
         expires, status = self._cache.get(key, (0.0, {}))
         if expires > current_world().monotonic():
@@ -81,9 +82,9 @@ class ImagePolicyWebhook(Plugin):
         return status
 
 
-def _duration(settings: Object, field: str, default: int, maximum: int) -> int:
+def _duration(settings: ReadOnlyObject, setting: str, default: int, maximum: int) -> int:
     """Return a duration of the settings, in which 0 stands for the default and -1 for none."""
-    value: int = settings.get(field) or default
+    value: int = settings.get(setting) or default
     if not -1 <= value <= maximum:
-        raise ValueError(f"{_NAME}: {field} must be from 1 to {maximum}, or -1 for none")
+        raise ValueError(f"{_NAME}: {setting} must be from 1 to {maximum}, or -1 for none")
     return max(value, 0)

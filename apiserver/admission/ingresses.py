@@ -1,7 +1,7 @@
 """The DefaultIngressClass plugin: sets the default IngressClass on an Ingress that names none."""
 
 from minik8s.api.classes import newest
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 
@@ -10,7 +10,7 @@ _DEFAULT_ANNOTATION = "ingressclass.kubernetes.io/is-default-class"
 _LEGACY_ANNOTATION = "kubernetes.io/ingress.class"
 
 
-def _is_default(ingress_class: Object) -> bool:
+def _is_default(ingress_class: v1.IngressClass) -> bool:
     return (ingress_class["metadata"].get("annotations") or {}).get(_DEFAULT_ANNOTATION) == "true"
 
 
@@ -18,10 +18,10 @@ class DefaultIngressClass(Plugin):
     resources = frozenset({"ingresses"})
     handles = frozenset({"CREATE"})
 
-    def __init__(self, classes: Lister) -> None:
+    def __init__(self, classes: Lister[v1.IngressClass]) -> None:
         self._classes = classes
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[v1.Ingress]) -> None:
         resource = attributes.resource
         if (resource.group, attributes.resource_path) != ("networking.k8s.io", "ingresses") or attributes.obj is None:
             return

@@ -4,9 +4,10 @@ bounds.
 Upstream: ``plugin/pkg/admission/limitranger``.
 """
 
+from typing import Any, Literal
+
 from minik8s.api.podresources import pod_limits, pod_requests
-from minik8s.apimachinery import errors, meta, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import errors, meta, quantity, v1
 from minik8s.apimachinery.quantity import Quantity
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
@@ -18,17 +19,17 @@ ANNOTATION = "kubernetes.io/limit-ranger"
 class LimitRanger(Plugin):
     resources = frozenset({"pods", "persistentvolumeclaims"})
 
-    def __init__(self, limit_ranges: Lister) -> None:
+    def __init__(self, limit_ranges: Lister[v1.LimitRange]) -> None:
         self._limit_ranges = limit_ranges
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[Any]) -> None:
         if not _applies(attributes) or attributes.resource.plural != "pods":
             return
         for limit_range in self._limit_ranges.list(attributes.namespace):
             assert attributes.obj is not None, "an object is created or updated"
             apply_defaults(attributes.obj, limit_range)
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[Any]) -> None:
         if not _applies(attributes):
             return
         for limit_range in self._limit_ranges.list(attributes.namespace):
@@ -39,7 +40,7 @@ class LimitRanger(Plugin):
                 raise attributes.forbidden(errors.aggregate(violations))
 
 
-def _applies(attributes: Attributes) -> bool:
+def _applies(attributes: Attributes[Any]) -> bool:
     """Return whether LimitRanges apply to the request: to pods at creation and resize, and to claims also on update."""
     resource = attributes.resource
     operation = attributes.operation
@@ -54,7 +55,7 @@ def _applies(attributes: Attributes) -> bool:
 # --- defaults ---------------------------------------------------------------------------------------------------
 
 
-def apply_defaults(pod: Object, limit_range: Object) -> None:
+def apply_defaults(pod: v1.Pod, limit_range: v1.LimitRange) -> None:
     """Set the requests and limits that a pod's containers omit, and record that in the pod's annotation."""
     limits: Amounts = {}
     requests: Amounts = {}
@@ -65,8 +66,8 @@ def apply_defaults(pod: Object, limit_range: Object) -> None:
     notes: list[str] = []
     for field, kind in (("containers", "container"), ("initContainers", "init container")):
         for container in pod["spec"].get(field) or ():
-            for amounts, section in ((requests, "requests"), (limits, "limits")):
-                added = _add_missing(container, section, amounts)
+            for section in ("requests", "limits"):
+                added = _add_missing(container, section, requests if section == "requests" else limits)
                 if added:
                     notes.append(
                         f"{', '.join(sorted(added))} {section.removesuffix('s')} for {kind} {container.get('name', '')}"
@@ -76,7 +77,7 @@ def apply_defaults(pod: Object, limit_range: Object) -> None:
         annotations[ANNOTATION] = "LimitRanger plugin set: " + "; ".join(notes)
 
 
-def _add_missing(container: Object, section: str, amounts: Amounts) -> list[str]:
+def _add_missing(container: v1.Container, section: Literal["requests", "limits"], amounts: Amounts) -> list[str]:
     """Add the amounts that a container's ``requests`` or ``limits`` lack, and return their names."""
     if not amounts:
         return []
@@ -90,7 +91,7 @@ def _add_missing(container: Object, section: str, amounts: Amounts) -> list[str]
 # --- bounds -----------------------------------------------------------------------------------------------------
 
 
-def violations_of_pod(pod: Object, limit_range: Object) -> list[str]:
+def violations_of_pod(pod: v1.Pod, limit_range: v1.LimitRange) -> list[str]:
     """Return a message for each bound of the LimitRange that the pod violates."""
     spec = pod["spec"]
     violations: list[str] = []
@@ -107,7 +108,7 @@ def violations_of_pod(pod: Object, limit_range: Object) -> list[str]:
     return violations
 
 
-def violations_of_claim(claim: Object, limit_range: Object) -> list[str]:
+def violations_of_claim(claim: v1.PersistentVolumeClaim, limit_range: v1.LimitRange) -> list[str]:
     requests = _parse_amounts(((claim.get("spec") or {}).get("resources") or {}).get("requests"))
     violations: list[str | None] = []
     for item in _items(limit_range):
@@ -127,7 +128,7 @@ class Quantities:
         self.limits = limits
 
 
-def _items(limit_range: Object) -> list[Object]:
+def _items(limit_range: v1.LimitRange) -> list[v1.LimitRangeItem]:
     return (limit_range.get("spec") or {}).get("limits") or []
 
 
@@ -135,7 +136,7 @@ def _parse_amounts(amounts: Amounts | None) -> dict[str, Quantity]:
     return {name: quantity.parse(amount) for name, amount in (amounts or {}).items()}
 
 
-def _bound_violations(item: Object, requests: dict[str, Quantity], limits: dict[str, Quantity]) -> list[str]:
+def _bound_violations(item: v1.LimitRangeItem, requests: dict[str, Quantity], limits: dict[str, Quantity]) -> list[str]:
     usage = Quantities(requests, limits)
     violations = [_check_minimum(item, name, usage) for name in item.get("min") or ()]
     violations += [_check_maximum(item, name, usage) for name in item.get("max") or ()]
@@ -143,7 +144,7 @@ def _bound_violations(item: Object, requests: dict[str, Quantity], limits: dict[
     return [text for text in violations if text]
 
 
-def _check_minimum(item: Object, name: str, usage: Quantities) -> str | None:
+def _check_minimum(item: v1.LimitRangeItem, name: str, usage: Quantities) -> str | None:
     enforced = quantity.parse(item["min"][name])
     rule = f"minimum {name} usage per {item['type']} is {enforced}"
     request = usage.requests.get(name)
@@ -157,7 +158,7 @@ def _check_minimum(item: Object, name: str, usage: Quantities) -> str | None:
     return None
 
 
-def _check_maximum(item: Object, name: str, usage: Quantities) -> str | None:
+def _check_maximum(item: v1.LimitRangeItem, name: str, usage: Quantities) -> str | None:
     enforced = quantity.parse(item["max"][name])
     rule = f"maximum {name} usage per {item['type']} is {enforced}"
     request = usage.requests.get(name)
@@ -171,7 +172,7 @@ def _check_maximum(item: Object, name: str, usage: Quantities) -> str | None:
     return None
 
 
-def _check_maximum_request(item: Object, name: str, requests: dict[str, Quantity]) -> str | None:
+def _check_maximum_request(item: v1.LimitRangeItem, name: str, requests: dict[str, Quantity]) -> str | None:
     """Check a claim's request against the maximum; claims have no limits to check."""
     enforced = quantity.parse(item["max"][name])
     rule = f"maximum {name} usage per {item['type']} is {enforced}"
@@ -181,7 +182,7 @@ def _check_maximum_request(item: Object, name: str, requests: dict[str, Quantity
     return f"{rule}, but request is {request}" if request > enforced else None
 
 
-def _check_ratio(item: Object, name: str, usage: Quantities) -> str | None:
+def _check_ratio(item: v1.LimitRangeItem, name: str, usage: Quantities) -> str | None:
     enforced = quantity.parse(item["maxLimitRequestRatio"][name])
     rule = f"{name} max limit to request ratio per {item['type']} is {enforced}"
     request = usage.requests.get(name)

@@ -4,17 +4,19 @@ A lookup never calls the store, and is nearly free in a namespace without such o
 and must not be modified.
 """
 
-from minik8s.apimachinery.meta import Object
+from typing import Generic, cast
+
+from minik8s.apimachinery.meta import ObjectT
 from minik8s.apiserver.cacher import Change, Entry, ResourceCache
 
 
-class Lister:
+class Lister(Generic[ObjectT]):
     def __init__(self, cache: ResourceCache) -> None:
         self._cache = cache
-        self._decoded: dict[str, tuple[Entry, Object]] = {}
+        self._decoded: dict[str, tuple[Entry, ObjectT]] = {}
         cache.listeners.append(self._changed)
 
-    def get(self, key: str) -> Object | None:
+    def get(self, key: str) -> ObjectT | None:
         """Return the object with the key ``namespace/name`` or ``name``, or None."""
         entry = self._cache.get(key)
         return None if entry is None else self._decode(entry)
@@ -24,17 +26,17 @@ class Lister:
         entry = self._cache.get(key)
         return None if entry is None else entry.body
 
-    def list(self, namespace: str = "") -> list[Object]:
+    def list(self, namespace: str = "") -> list[ObjectT]:
         """Return the objects of a namespace, or of all namespaces, sorted by name."""
         if not len(self._cache):
             return []
         return [self._decode(entry) for entry in self._cache.entries(f"{namespace}/" if namespace else "")]
 
-    def _decode(self, entry: Entry) -> Object:
+    def _decode(self, entry: Entry) -> ObjectT:
         cached = self._decoded.get(entry.key)
         if cached is not None and cached[0] is entry:
             return cached[1]
-        obj = self._cache.codec.decode_body(entry.body)
+        obj = cast(ObjectT, self._cache.codec.decode_body(entry.body))
         self._decoded[entry.key] = (entry, obj)
         return obj
 

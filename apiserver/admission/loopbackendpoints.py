@@ -7,8 +7,7 @@ have such addresses. Elsewhere, only a ``hostNetwork`` pod of a hollow node has 
 import ipaddress
 from collections.abc import Iterator
 
-from minik8s.apimachinery import errors
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import errors, v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 
@@ -28,16 +27,16 @@ class RefuseLoopbackEndpoints(Plugin):
     handles = frozenset({"CREATE", "UPDATE"})
     resources = frozenset({"endpoints", "endpointslices"})
 
-    def __init__(self, nodes: Lister) -> None:
+    def __init__(self, nodes: Lister[v1.Node]) -> None:
         self._nodes = nodes
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.Endpoints | v1.EndpointSlice]) -> None:
         if attributes.resource.group not in ("", "discovery.k8s.io"):
             return
-        stored = {address for _, address, _ in _loopback_addresses(attributes.old or {})}
+        stored = {address for _, address, _ in _loopback_addresses(attributes.old)}
         field_errors = [
             errors.invalid_value(path, address, _REFUSAL)
-            for path, address, node in _loopback_addresses(attributes.obj or {})
+            for path, address, node in _loopback_addresses(attributes.obj)
             if address not in stored and not self._is_on_loopback(node)
         ]
         if field_errors:
@@ -48,8 +47,10 @@ class RefuseLoopbackEndpoints(Plugin):
         return any(is_loopback(entry.get("address", "")) for entry in status.get("addresses") or ())
 
 
-def _loopback_addresses(obj: Object) -> Iterator[tuple[str, str, str]]:
+def _loopback_addresses(obj: v1.Endpoints | v1.EndpointSlice | None) -> Iterator[tuple[str, str, str]]:
     """Yield the field path, the address and the node's name for each."""
+    if obj is None:
+        return
     for i, subset in enumerate(obj.get("subsets") or ()):
         for field in ("addresses", "notReadyAddresses"):
             for j, entry in enumerate(subset.get(field) or ()):

@@ -7,13 +7,13 @@ the node authorizer. Upstream: ``plugin/pkg/admission/noderestriction``.
 
 from base64 import b64decode
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Final, cast
 
 from minik8s.api import hollow
 from minik8s.api.staticpods import referenced_resource
-from minik8s.apimachinery import errors, meta
+from minik8s.apimachinery import errors, meta, v1
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ObjectT, ReadOnlyObject
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.podcertificates import check_request
@@ -33,7 +33,7 @@ _LABELS = frozenset((
 ))  # fmt: skip
 _LABEL_DOMAINS = ("kubelet.kubernetes.io", "node.kubernetes.io")
 #: The fields of a claim's status that a kubelet writes when it expands the volume.
-_RESIZE_FIELDS = ("capacity", "conditions", "allocatedResources", "allocatedResourceStatuses")
+_RESIZE_FIELDS: Final = ("capacity", "conditions", "allocatedResources", "allocatedResourceStatuses")
 _DELETED_BY_NAME = ("nodes", "pods", "leases.coordination.k8s.io", "csinodes.storage.k8s.io")
 _KUBELET_SIGNERS = ("kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet")
 #: The verb that grants an audience. The rule's resource is the audience, and its name the service account.
@@ -48,7 +48,7 @@ class NodeRestriction(Plugin):
     def __init__(self, context: Context) -> None:
         self._context = context
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[Any]) -> None:
         user = attributes.user
         if node := node_name(user):
             denial = await self._check(node, attributes)
@@ -59,7 +59,7 @@ class NodeRestriction(Plugin):
         if denial is not None:
             raise errors.forbidden(attributes.resource, _name(attributes), denial)
 
-    async def _check(self, node: str, attributes: Attributes) -> str | None:
+    async def _check(self, node: str, attributes: Attributes[Any]) -> str | None:
         """Check a request, also one that only a role allows: a binding for nodes must not lift these limits."""
         resource = attributes.resource.group_resource
         if attributes.verb == "deletecollection" and resource in _DELETED_BY_NAME:
@@ -93,14 +93,14 @@ class NodeRestriction(Plugin):
                 return await check_request(self._context, node, attributes)
         return None
 
-    async def _check_token(self, attributes: Attributes) -> str | None:
+    async def _check_token(self, attributes: Attributes[v1.TokenRequest]) -> str | None:
         spec = (attributes.obj or {}).get("spec") or {}
         reference = spec.get("boundObjectRef") or {}
         name = reference.get("name")
         if (reference.get("apiVersion"), reference.get("kind")) != ("v1", "Pod") or not name:
             return "node requested token not bound to a pod"
         uid = reference.get("uid")
-        pod = cached(self._context, "", "pods", attributes.namespace, name)
+        pod: v1.Pod | None = cached(self._context, "", "pods", attributes.namespace, name)
         if pod is None or pod["metadata"]["uid"] != uid or not _bound_to(pod):
             await self._context.cacher.consistent()  # the kubelet may have seen the pod through another server
             pod = cached(self._context, "", "pods", attributes.namespace, name)
@@ -114,7 +114,7 @@ class NodeRestriction(Plugin):
             )
         return await check_audience(self._context, attributes, pod, spec.get("audiences") or [])
 
-    def _check_pod(self, node: str, attributes: Attributes) -> str | None:
+    def _check_pod(self, node: str, attributes: Attributes[v1.Pod]) -> str | None:
         if attributes.operation == "DELETE":
             if _bound_to(attributes.old) != node:
                 return f"node {quote(node)} can only delete pods with spec.nodeName set to itself"
@@ -126,16 +126,16 @@ class NodeRestriction(Plugin):
             )
         return _check_mirror_pod(node, attributes.obj) or self._check_owner(node, attributes.obj)
 
-    def _check_eviction(self, node: str, attributes: Attributes) -> str | None:
+    def _check_eviction(self, node: str, attributes: Attributes[Any]) -> str | None:
         pods = self._context.endpoint("", "pods")
         entry = pods.cache.get(pods.key(attributes.namespace, attributes.name))
         if entry is None:
             raise pods.not_found(attributes.name)
-        if _bound_to(pods.decode_entry(entry)) != node:
+        if _bound_to(cast(v1.Pod, pods.decode_entry(entry))) != node:
             return f"node {node} can only evict pods with spec.nodeName set to itself"
         return None
 
-    def _check_owner(self, node: str, pod: Object) -> str | None:
+    def _check_owner(self, node: str, pod: v1.Pod) -> str | None:
         """Return an error message unless the mirror pod is owned by the Node, which ensures that it is deleted with the
         Node.
         """
@@ -159,7 +159,9 @@ class NodeRestriction(Plugin):
         return None
 
 
-def check_token(user: User, resource: Resource, name: str, reference: Object | None, bound: Object | None) -> None:
+def check_token(
+    user: User, resource: Resource, name: str, reference: ReadOnlyObject | None, bound: ReadOnlyObject | None
+) -> None:
     """Raise 403 unless a kubelet's TokenRequest is bound to a pod on its own node. ``bound`` is the object that
     ``reference`` names.
     """
@@ -170,11 +172,11 @@ def check_token(user: User, resource: Resource, name: str, reference: Object | N
         raise errors.forbidden(resource, name, "node requested token not bound to a pod")
     if not reference.get("uid"):
         raise errors.forbidden(resource, name, "node requested token with a pod binding without a uid")
-    if _bound_to(bound) != node:
+    if _bound_to(cast(v1.Pod, bound)) != node:
         raise errors.forbidden(resource, name, "node requested token bound to a pod scheduled on a different node")
 
 
-def _check_mirror_pod(node: str, pod: Object) -> str | None:
+def _check_mirror_pod(node: str, pod: v1.Pod) -> str | None:
     if _MIRROR not in (pod["metadata"].get("annotations") or {}):
         return f"pod does not have {quote(_MIRROR)} annotation, node {quote(node)} can only create mirror pods"
     if _bound_to(pod) != node:
@@ -184,10 +186,10 @@ def _check_mirror_pod(node: str, pod: Object) -> str | None:
     return None
 
 
-def _check_pod_status(node: str, attributes: Attributes) -> str | None:
-    old = attributes.old or {}
-    new = attributes.obj or {}
-    if _bound_to(old) != node:
+def _check_pod_status(node: str, attributes: Attributes[v1.Pod]) -> str | None:
+    old = attributes.old
+    new = attributes.obj
+    if old is None or new is None or _bound_to(old) != node:
         return f"node {quote(node)} can only update pod status for pods with spec.nodeName set to itself"
     if (old["metadata"].get("labels") or {}) != (new["metadata"].get("labels") or {}):
         return f"node {quote(node)} cannot update labels through pod status"
@@ -196,26 +198,27 @@ def _check_pod_status(node: str, attributes: Attributes) -> str | None:
     return None
 
 
-def _claims(pod: Object) -> Any:
+def _claims(pod: v1.Pod) -> object:
     status = pod.get("status") or {}
     return status.get("resourceClaimStatuses") or [], status.get("extendedResourceClaimStatus")
 
 
-def _check_claim_status(node: str, attributes: Attributes) -> str | None:
+def _check_claim_status(node: str, attributes: Attributes[v1.PersistentVolumeClaim]) -> str | None:
     """Allow only what a resize changes. With a missing owner, for example, the claim would be garbage collected."""
-    if _without_resize_fields(attributes.obj or {}) == _without_resize_fields(attributes.old or {}):
+    if _without_resize_fields(attributes.obj or {"metadata": {}}) == _without_resize_fields(
+        attributes.old or {"metadata": {}}
+    ):
         return None
     return f"node {quote(node)} is not allowed to update fields other than status.quantity and status.conditions"
 
 
-def _without_resize_fields(claim: Object) -> tuple[Object, Object, Object]:
-    def without(part: str, *fields: str) -> Object:
-        return {field: value for field, value in (claim.get(part) or {}).items() if value and field not in fields}
+def _without_resize_fields(claim: v1.PersistentVolumeClaim) -> tuple[ReadOnlyObject, ReadOnlyObject, ReadOnlyObject]:
+    metadata = meta.omit(claim["metadata"], "resourceVersion", "managedFields")
+    status = meta.omit(claim.get("status") or {}, *_RESIZE_FIELDS)
+    return meta.omit_empty(metadata), meta.omit_empty(claim.get("spec") or {}), meta.omit_empty(status)
 
-    return without("metadata", "resourceVersion", "managedFields"), without("spec"), without("status", *_RESIZE_FIELDS)
 
-
-def _check_signing_request(node: str, attributes: Attributes) -> str | None:
+def _check_signing_request(node: str, attributes: Attributes[v1.CertificateSigningRequest]) -> str | None:
     """Allow a kubelet to ask the kubelets' signers only for certificates in its own name."""
     spec = (attributes.obj or {}).get("spec") or {}
     if attributes.operation != "CREATE" or spec.get("signerName") not in _KUBELET_SIGNERS:
@@ -230,14 +233,14 @@ def _check_signing_request(node: str, attributes: Attributes) -> str | None:
     return None if common_names == [PREFIX + node] else f"can only create a node CSR with CN={PREFIX}{node}"
 
 
-def _check_node(node: str, attributes: Attributes) -> str | None:
+def _check_node(node: str, attributes: Attributes[v1.Node]) -> str | None:
     """Allow a kubelet to write only its own Node, without changing taints, owners or restricted labels."""
     name = _name(attributes)
     if name != node:
         return f"node {quote(node)} is not allowed to modify node {quote(name)}"
     if attributes.obj is None:
         return None
-    old = attributes.old or {}
+    old = attributes.old or {"metadata": {}}
     if _has_hollow_address(attributes.obj):  # the API server would look for this kubelet on its own loopback
         return f"node {quote(node)} is not allowed to report the address of a hollow node"
     source = _config_source(attributes.obj)
@@ -261,24 +264,24 @@ def _check_node(node: str, attributes: Attributes) -> str | None:
     return f"is not allowed to modify labels: {', '.join(changed)}"
 
 
-def _has_hollow_address(node: Object) -> bool:
+def _has_hollow_address(node: v1.Node) -> bool:
     addresses = (node.get("status") or {}).get("addresses") or ()
     return any(entry.get("address", "").startswith(hollow.NODE_ADDRESSES) for entry in addresses)
 
 
-def _config_source(node: Object) -> Any:
+def _config_source(node: v1.Node) -> v1.NodeConfigSource | None:
     return (node.get("spec") or {}).get("configSource")
 
 
-def _taints(node: Object) -> Any:
+def _taints(node: v1.Node) -> list[v1.Taint]:
     return (node.get("spec") or {}).get("taints") or []
 
 
-def _owners(node: Object) -> Any:
+def _owners(node: v1.Node) -> list[v1.OwnerReference]:
     return (node.get("metadata") or {}).get("ownerReferences") or []
 
 
-def _labels(node: Object) -> dict[str, str]:
+def _labels(node: v1.Node) -> dict[str, str]:
     return (node.get("metadata") or {}).get("labels") or {}
 
 
@@ -297,7 +300,7 @@ def _is_in_domain(domain: str, parent: str) -> bool:
     return domain == parent or domain.endswith("." + parent)
 
 
-def _check_lease(node: str, attributes: Attributes) -> str | None:
+def _check_lease(node: str, attributes: Attributes[v1.Lease]) -> str | None:
     if attributes.namespace != LEASE_NAMESPACE:
         return f'can only access leases in the "{LEASE_NAMESPACE}" system namespace'
     if _name(attributes) != node:
@@ -305,35 +308,37 @@ def _check_lease(node: str, attributes: Attributes) -> str | None:
     return None
 
 
-def _check_csi_node(node: str, attributes: Attributes) -> str | None:
+def _check_csi_node(node: str, attributes: Attributes[v1.CSINode]) -> str | None:
     return None if _name(attributes) == node else "can only access CSINode with the same name as the requesting node"
 
 
-def _check_slice(node: str, attributes: Attributes) -> str | None:
+def _check_slice(node: str, attributes: Attributes[v1.ResourceSlice]) -> str | None:
     """Return an error message if a node creates or deletes another node's ResourceSlice, else None.
 
     The node authorizer checks updates. A ``deletecollection`` is admitted one object at a time, so it is checked
     here too.
     """
     verb = {"CREATE": "create", "DELETE": "delete"}.get(attributes.operation)
-    resource_slice = (attributes.obj if verb == "create" else attributes.old) or {}
+    resource_slice = (attributes.obj if verb == "create" else attributes.old) or {"metadata": {}}
     if verb and (resource_slice.get("spec") or {}).get("nodeName") != node:
         return f"can only {verb} ResourceSlice with the same NodeName as the requesting node"
     return None
 
 
-def _bound_to(pod: Object | None) -> str:
+def _bound_to(pod: v1.Pod | None) -> str:
     return ((pod or {}).get("spec") or {}).get("nodeName") or ""
 
 
-def _name(attributes: Attributes) -> str:
+def _name(attributes: Attributes[ObjectT]) -> str:
     """Return the object's name, which on a create is only in the body."""
     if attributes.name or attributes.obj is None:
         return attributes.name
     return str(attributes.obj["metadata"].get("name") or "")
 
 
-async def check_audience(context: Context, attributes: Attributes, pod: Object, audiences: list[str]) -> str | None:
+async def check_audience(
+    context: Context, attributes: Attributes[v1.TokenRequest], pod: v1.Pod, audiences: list[str]
+) -> str | None:
     """Return why the node may not have a token of ``pod`` for ``audiences``, or None if it may.
 
     No audience stands for the API server's own, which a volume asks for by naming none.
@@ -355,26 +360,26 @@ async def check_audience(context: Context, attributes: Attributes, pod: Object, 
     )
 
 
-def cached(context: Context, group: str, plural: str, namespace: str, name: str) -> Object | None:
+def cached(context: Context, group: str, plural: str, namespace: str, name: str) -> Any:
     """Return an object from the watch cache, or None."""
     endpoint = context.endpoint(group, plural)
     entry = endpoint.cache.get(endpoint.key(namespace, name))
     return None if entry is None else endpoint.decode_entry(entry)
 
 
-def _audiences(context: Context, pod: Object) -> Iterator[str]:
+def _audiences(context: Context, pod: v1.Pod) -> Iterator[str]:
     """Yield the audiences of the pod's projected tokens, and those that the drivers of its CSI volumes request."""
     for volume in pod["spec"].get("volumes") or ():
         for source in (volume.get("projected") or {}).get("sources") or ():
             if "serviceAccountToken" in source:
                 yield source["serviceAccountToken"].get("audience", "")
         name = _driver_name(context, pod, volume)
-        driver = cached(context, "storage.k8s.io", "csidrivers", "", name) if name else None
+        driver: v1.CSIDriver | None = cached(context, "storage.k8s.io", "csidrivers", "", name) if name else None
         if driver is not None:
             yield from (request.get("audience", "") for request in driver["spec"].get("tokenRequests") or ())
 
 
-def _driver_name(context: Context, pod: Object, volume: Object) -> str:
+def _driver_name(context: Context, pod: v1.Pod, volume: v1.Volume) -> str:
     """Return the name of the CSI driver that mounts one of the pod's volumes, or "" if there is none."""
     if "ephemeral" in volume:
         claim_name = f"{meta.name(pod)}-{volume['name']}"
@@ -382,8 +387,12 @@ def _driver_name(context: Context, pod: Object, volume: Object) -> str:
         claim_name = volume["persistentVolumeClaim"]["claimName"]
     else:
         return str((volume.get("csi") or {}).get("driver", ""))
-    claim = cached(context, "", "persistentvolumeclaims", meta.namespace(pod), claim_name)
+    claim: v1.PersistentVolumeClaim | None = cached(
+        context, "", "persistentvolumeclaims", meta.namespace(pod), claim_name
+    )
     if claim is None:
         return ""
-    bound = cached(context, "", "persistentvolumes", "", claim["spec"].get("volumeName", ""))
+    bound: v1.PersistentVolume | None = cached(
+        context, "", "persistentvolumes", "", claim["spec"].get("volumeName", "")
+    )
     return "" if bound is None else str((bound["spec"].get("csi") or {}).get("driver", ""))

@@ -1,7 +1,7 @@
 """The OwnerReferencesPermissionEnforcement plugin. Upstream: ``plugin/pkg/admission/gc``."""
 
-from minik8s.apimachinery import resources
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import resources, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
@@ -19,7 +19,7 @@ class OwnerReferencesPermissionEnforcement(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[ReadOnlyObject]) -> None:
         owners = _owners(attributes.obj)
         old_owners = _owners(attributes.old)
         if owners == old_owners or attributes.resource_path == "pods/status":
@@ -36,7 +36,7 @@ class OwnerReferencesPermissionEnforcement(Plugin):
             if owner.get("blockOwnerDeletion") and owner.get("uid") not in blocking_already:
                 await self._authorize_blocking(attributes, owner)
 
-    async def _authorize_blocking(self, attributes: Attributes, owner: Object) -> None:
+    async def _authorize_blocking(self, attributes: Attributes[ReadOnlyObject], owner: v1.OwnerReference) -> None:
         if await self._authorizer.permits(attributes.user, Action("update", "*", "*", "finalizers", name="*")):
             return  # whatever the owner's kind, which may not be served yet
         api_version = owner.get("apiVersion", "")
@@ -58,5 +58,5 @@ class OwnerReferencesPermissionEnforcement(Plugin):
             )
 
 
-def _owners(obj: Object | None) -> list[Object]:
+def _owners(obj: ReadOnlyObject | None) -> list[v1.OwnerReference]:
     return ((obj or {}).get("metadata") or {}).get("ownerReferences") or []

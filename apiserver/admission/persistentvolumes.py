@@ -5,8 +5,8 @@ Upstream: ``plugin/pkg/admission/storage``.
 """
 
 from minik8s.api.classes import default_storage_class
-from minik8s.apimachinery import quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import quantity, v1
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 
@@ -27,10 +27,10 @@ class DefaultStorageClass(Plugin):
     resources = frozenset({"persistentvolumeclaims"})
     handles = frozenset({"CREATE"})
 
-    def __init__(self, classes: Lister) -> None:
+    def __init__(self, classes: Lister[v1.StorageClass]) -> None:
         self._classes = classes
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[v1.PersistentVolumeClaim]) -> None:
         if attributes.resource_path != "persistentvolumeclaims" or attributes.obj is None:
             return
         spec = attributes.obj.setdefault("spec", {})
@@ -46,7 +46,7 @@ class StorageObjectInUseProtection(Plugin):
     resources = frozenset(FINALIZERS)
     handles = frozenset({"CREATE"})
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[ReadOnlyObject]) -> None:
         finalizer = FINALIZERS.get(attributes.resource_path)
         if finalizer is None or attributes.obj is None:
             return
@@ -61,10 +61,10 @@ class PersistentVolumeClaimResize(Plugin):
     resources = frozenset({"persistentvolumeclaims"})
     handles = frozenset({"UPDATE"})
 
-    def __init__(self, classes: Lister) -> None:
+    def __init__(self, classes: Lister[v1.StorageClass]) -> None:
         self._classes = classes
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.PersistentVolumeClaim]) -> None:
         new = attributes.obj
         old = attributes.old
         if attributes.resource_path != "persistentvolumeclaims" or new is None or old is None:
@@ -82,12 +82,12 @@ class PersistentVolumeClaimResize(Plugin):
             )
 
 
-def class_of(claim: Object) -> str:
+def class_of(claim: v1.PersistentVolumeClaim) -> str:
     annotations = claim["metadata"].get("annotations") or {}
     name = annotations.get(CLASS_ANNOTATION)
     return name if name is not None else claim["spec"].get("storageClassName") or ""
 
 
-def _size(claim: Object) -> str:
+def _size(claim: v1.PersistentVolumeClaim) -> str:
     size: str = ((claim["spec"].get("resources") or {}).get("requests") or {}).get("storage", "0")
     return size

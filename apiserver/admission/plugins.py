@@ -4,7 +4,9 @@
 
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any, cast
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.alwayspullimages import AlwaysPullImages
 from minik8s.apiserver.admission.certificates import (
@@ -107,9 +109,9 @@ def enabled(wanted: tuple[str, ...], unwanted: tuple[str, ...], default: frozens
 
 def _factories(context: Context, configured: dict[str, Object]) -> dict[str, Callable[[], Plugin]]:
     """Return a function that builds each plugin, by name. Plugins share their listers."""
-    listers: dict[tuple[str, str], Lister] = {}
+    listers: dict[tuple[str, str], Lister[Any]] = {}
 
-    def lister(group: str, plural: str) -> Lister:
+    def lister(group: str, plural: str) -> Lister[Any]:
         if (group, plural) not in listers:
             listers[group, plural] = Lister(context.endpoint(group, plural).cache)
         return listers[group, plural]
@@ -117,10 +119,10 @@ def _factories(context: Context, configured: dict[str, Object]) -> dict[str, Cal
     pods = context.endpoint("", "pods")
     quotas = context.endpoint("", "resourcequotas")
 
-    def pods_of(namespace: str) -> list[Object]:
-        return [pods.decode_entry(entry) for entry in pods.cache.entries(f"{namespace}/")]
+    def pods_of(namespace: str) -> list[v1.Pod]:
+        return [cast(v1.Pod, pods.decode_entry(entry)) for entry in pods.cache.entries(f"{namespace}/")]
 
-    def storage_classes() -> Lister:
+    def storage_classes() -> Lister[Any]:
         return lister("storage.k8s.io", "storageclasses")
 
     def runtime_classes() -> Plugin:

@@ -4,15 +4,16 @@ state only those of a pod that is bound to its node.
 Upstream: ``admitPodCertificateRequest`` in ``plugin/pkg/admission/noderestriction``.
 """
 
-from minik8s.apimachinery import errors
+from typing import Any
+
+from minik8s.apimachinery import errors, v1
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.context import Context
 
 
-async def check_request(context: Context, node: str, attributes: Attributes) -> str | None:
+async def check_request(context: Context, node: str, attributes: Attributes[v1.PodCertificateRequest]) -> str | None:
     """Return why ``node`` may not make the request, or None if it may.
 
     Raises 500 for a missing object or a wrong UID: the cache may be behind, so a retry can succeed.
@@ -25,7 +26,7 @@ async def check_request(context: Context, node: str, attributes: Attributes) -> 
         return f"PodCertificateRequest.Spec.NodeName={requested_node}, which is not the requesting node {quote(node)}"
     _get_with_uid(context, "nodes", "", node, spec.get("nodeUID", ""))
 
-    pod = _get_with_uid(context, "pods", attributes.namespace, spec.get("podName", ""), spec.get("podUID", ""))
+    pod: v1.Pod = _get_with_uid(context, "pods", attributes.namespace, spec.get("podName", ""), spec.get("podUID", ""))
     pod_name = quote(f"{attributes.namespace}/{spec['podName']}")
     if pod["spec"].get("nodeName") != node:
         return f"pod {pod_name} is not running on node {quote(node)} named in the PodCertificateRequest"
@@ -46,7 +47,7 @@ async def check_request(context: Context, node: str, attributes: Attributes) -> 
     return f"pod {pod_name} does not mount a podCertificate projected volume for signer {quote(signer)}"
 
 
-def _get_with_uid(context: Context, plural: str, namespace: str, name: str, uid: str) -> Object:
+def _get_with_uid(context: Context, plural: str, namespace: str, name: str, uid: str) -> Any:
     """Return the cached object that the request names, if it has the UID that the request states."""
     endpoint = context.endpoint("", plural)
     entry = endpoint.cache.get(endpoint.key(namespace, name))
@@ -58,7 +59,7 @@ def _get_with_uid(context: Context, plural: str, namespace: str, name: str, uid:
     return cached
 
 
-def _signers(pod: Object) -> set[str]:
+def _signers(pod: v1.Pod) -> set[str]:
     """Return the signers that the pod's projected volumes request certificates from."""
     signers = set()
     for volume in pod["spec"].get("volumes") or ():
@@ -68,7 +69,9 @@ def _signers(pod: Object) -> set[str]:
     return signers
 
 
-async def _is_granted(context: Context, attributes: Attributes, signer: str, account: str) -> bool:
+async def _is_granted(
+    context: Context, attributes: Attributes[v1.PodCertificateRequest], signer: str, account: str
+) -> bool:
     """Return whether a role lets the node use the signer for the service account, without a volume that names it."""
     action = Action(
         "request-serviceaccounts-podcertificate-signer",

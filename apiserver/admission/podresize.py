@@ -1,9 +1,8 @@
 """The PodResizeValidator plugin: refuses a resize that the pod's node could never grant."""
 
 from minik8s.api import podresources
-from minik8s.apimachinery import meta, quantity
+from minik8s.apimachinery import meta, quantity, v1
 from minik8s.apimachinery.errors import StatusError, quote
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 
@@ -12,10 +11,10 @@ class PodResizeValidator(Plugin):
     resources = frozenset({"pods"})
     handles = frozenset({"UPDATE"})
 
-    def __init__(self, nodes: Lister) -> None:
+    def __init__(self, nodes: Lister[v1.Node]) -> None:
         self._nodes = nodes
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.Pod]) -> None:
         pod = attributes.obj
         if attributes.subresource != "resize" or attributes.resource.group or pod is None or attributes.old is None:
             return
@@ -34,7 +33,7 @@ class PodResizeValidator(Plugin):
             raise _refusal(attributes, why, "NodeCapacity")
 
 
-def _shortages(pod: Object, node: Object) -> list[str]:
+def _shortages(pod: v1.Pod, node: v1.Node) -> list[str]:
     """Describe each request of the pod that exceeds all that the node can allocate, in millicores or bytes."""
     requests = podresources.pod_requests(pod)
     shortages = []
@@ -46,7 +45,7 @@ def _shortages(pod: Object, node: Object) -> list[str]:
     return shortages
 
 
-def _refusal(attributes: Attributes, why: str, cause: str) -> StatusError:
+def _refusal(attributes: Attributes[v1.Pod], why: str, cause: str) -> StatusError:
     """Return the 403, with the cause by which an autoscaler knows that it must recreate the pod."""
     error = attributes.forbidden(why)
     error.details = {**(error.details or {}), "causes": [{"reason": cause}]}

@@ -7,11 +7,11 @@ they may still be changed. The checks are in ``podstandards``. Upstream: ``k8s.i
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Any, NamedTuple, cast
 
-from minik8s.apimachinery import errors, meta
+from minik8s.apimachinery import errors, meta, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, quote
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.podstandards import BASELINE, RESTRICTED, Violation, violations
@@ -71,7 +71,7 @@ class Settings:
     runtime_classes: frozenset[str] = frozenset()
 
 
-def settings(configuration: Object) -> Settings:
+def settings(configuration: ReadOnlyObject) -> Settings:
     """Parse a ``PodSecurityConfiguration``, or raise ValueError."""
     defaults = configuration.get("defaults") or {}
     exemptions = configuration.get("exemptions") or {}
@@ -138,8 +138,8 @@ class PodSecurity(Plugin):
     def __init__(
         self,
         endpoint: Endpoint,
-        namespaces: Lister,
-        pods: Callable[[str], list[Object]],
+        namespaces: Lister[v1.Namespace],
+        pods: Callable[[str], list[v1.Pod]],
         configured: Settings | None = None,
     ) -> None:
         self._endpoint = endpoint
@@ -147,7 +147,7 @@ class PodSecurity(Plugin):
         self._pods = pods
         self._settings = configured or Settings()
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[Any]) -> None:
         resource = attributes.resource
         if (resource.group, resource.plural) == ("", "namespaces"):
             if not attributes.subresource:
@@ -171,22 +171,23 @@ class PodSecurity(Plugin):
         body = self._namespaces.body(namespace)
         if body is None:
             live = await self._endpoint.read_from_store(namespace)  # it may just have been created, with its labels
-            namespace_object = live[0] if live is not None else None
+            namespace_object = cast(v1.Namespace, live[0]) if live is not None else None
         else:
             namespace_object = self._namespaces.get(namespace) if _PREFIX.encode() in body else None
         labels = (namespace_object["metadata"].get("labels") or {}) if namespace_object else {}
         policy, label_errors = policy_of(labels, self._settings.defaults)
         return policy if label_errors or policy.levels != {PRIVILEGED} else None
 
-    def _evaluate(self, attributes: Attributes, policy: Policy, path: tuple[str, ...]) -> None:
+    def _evaluate(self, attributes: Attributes[Any], policy: Policy, path: tuple[str, ...]) -> None:
         """Check the pod, or the template at ``path``. Only a pod is rejected; both may get a warning."""
-        pod: Object | None = attributes.obj
+        value = attributes.obj
         for step in path:
-            pod = (pod or {}).get(step)
+            value = (value or {}).get(step)
+        pod: v1.Pod | v1.PodTemplateSpec | None = value
         if pod is None:
             return
         enforced = not path
-        if enforced and attributes.operation == "UPDATE" and not _is_significant_update(pod, attributes.old or {}):
+        if enforced and attributes.operation == "UPDATE" and not _is_significant_update(pod, attributes.old):
             return
         metadata = pod.get("metadata") or {}
         spec = pod.get("spec") or {}
@@ -202,7 +203,7 @@ class PodSecurity(Plugin):
 
     # --- namespaces
 
-    def _validate_namespace(self, attributes: Attributes) -> None:
+    def _validate_namespace(self, attributes: Attributes[v1.Namespace]) -> None:
         """Validate a namespace's Pod Security labels, and warn of existing pods that violate a new level."""
         assert attributes.obj is not None, "an object is created or updated"
         labels = attributes.obj["metadata"].get("labels") or {}
@@ -231,7 +232,9 @@ class PodSecurity(Plugin):
         else:
             attributes.warnings += self._warnings_of_pods(name, new)
 
-    def _warn_of_exemption(self, attributes: Attributes, name: str, policy: Policy, labels: dict[str, str]) -> None:
+    def _warn_of_exemption(
+        self, attributes: Attributes[v1.Namespace], name: str, policy: Policy, labels: dict[str, str]
+    ) -> None:
         if name not in self._settings.namespaces or policy.levels == {PRIVILEGED} or policy == self._settings.defaults:
             return
         ignored = [
@@ -266,9 +269,9 @@ class PodSecurity(Plugin):
             )
         return warnings + sorted(f"{_and_others(names)}: {reason}" for reason, names in by_reason.items())
 
-    def _distinct_owners_first(self, pods: Iterable[Object]) -> list[Object]:
-        first: list[Object] = []
-        later: list[Object] = []
+    def _distinct_owners_first(self, pods: Iterable[v1.Pod]) -> list[v1.Pod]:
+        first: list[v1.Pod] = []
+        later: list[v1.Pod] = []
         owners: set[str] = set()
         for pod in pods:
             if pod["spec"].get("runtimeClassName") in self._settings.runtime_classes:
@@ -296,10 +299,10 @@ def _and_others(names: list[str]) -> str:
     return f"{min(names)} (and {others} other {noun})"
 
 
-def _is_significant_update(new: Object, old: Object) -> bool:
+def _is_significant_update(new: v1.Pod | v1.PodTemplateSpec, old: v1.Pod | None) -> bool:
     """Return whether a pod update changes an image, and so needs checking. Other container fields are immutable."""
     spec = new.get("spec") or {}
-    old_spec = old.get("spec") or {}
+    old_spec: v1.PodSpec = old["spec"] if old else {"containers": []}
     for kind in ("containers", "initContainers"):
         images = [container.get("image") for container in spec.get(kind) or ()]
         old_images = [container.get("image") for container in old_spec.get(kind) or ()]

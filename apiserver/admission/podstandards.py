@@ -7,10 +7,10 @@ because people search for them. Upstream: ``k8s.io/pod-security-admission/policy
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.meta import Object
 
 
 class Violation(NamedTuple):
@@ -21,7 +21,7 @@ class Violation(NamedTuple):
         return f"{self.reason} ({self.detail})" if self.detail else self.reason
 
 
-CheckPod = Callable[[Object, Object], Violation | None]
+CheckPod = Callable[[v1.ObjectMeta, v1.PodSpec], Violation | None]
 
 
 class Version(NamedTuple):
@@ -41,12 +41,12 @@ class Check(NamedTuple):
 # --- shared by the checks ---
 
 
-def _containers(spec: Object) -> Iterator[Object]:
+def _containers(spec: v1.PodSpec) -> Iterator[v1.Container]:
     for field in ("initContainers", "containers", "ephemeralContainers"):
         yield from spec.get(field) or ()
 
 
-def _security_context(holder: Object) -> Object:
+def _security_context(holder: v1.PodSpec | v1.Container) -> v1.PodSecurityContext | v1.SecurityContext:
     return holder.get("securityContext") or {}
 
 
@@ -77,7 +77,7 @@ def _distinct(by_container: dict[str, list[str]]) -> list[str]:
     return sorted(set().union(*by_container.values()))
 
 
-def _is_windows(spec: Object) -> bool:
+def _is_windows(spec: v1.PodSpec) -> bool:
     return (spec.get("os") or {}).get("name") == "windows"
 
 
@@ -94,7 +94,7 @@ def _not_in_user_namespace(check: CheckPod) -> CheckPod:
 _APPARMOR_ANNOTATION = "container.apparmor.security.beta.kubernetes.io/"
 
 
-def _apparmor(metadata: Object, spec: Object) -> Violation | None:
+def _apparmor(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     """Forbid AppArmor profiles other than the runtime's default or a local one, in fields and annotations."""
     pod_type = _forbidden_apparmor_type(spec)
     by_container = {c.get("name", ""): _forbidden_apparmor_type(c) for c in _containers(spec)}
@@ -117,7 +117,7 @@ def _apparmor(metadata: Object, spec: Object) -> Violation | None:
     return Violation(_plural("forbidden AppArmor profile", values), detail)
 
 
-def _forbidden_apparmor_type(holder: Object) -> str | None:
+def _forbidden_apparmor_type(holder: v1.PodSpec | v1.Container) -> str | None:
     """Return the type of a pod's or container's AppArmor profile if it is forbidden."""
     profile = _security_context(holder).get("appArmorProfile")
     if profile is None or profile.get("type") in ("RuntimeDefault", "Localhost"):
@@ -135,13 +135,13 @@ _DEFAULT_CAPABILITIES = frozenset((
 ))  # fmt: skip
 
 
-def _added_capabilities(container: Object, allowed: frozenset[str]) -> list[str]:
+def _added_capabilities(container: v1.Container, allowed: frozenset[str]) -> list[str]:
     """Return the capabilities that a container adds beyond the allowed ones."""
     added = (_security_context(container).get("capabilities") or {}).get("add") or ()
     return [c for c in added if c not in allowed]
 
 
-def _capabilities_baseline(metadata: Object, spec: Object) -> Violation | None:
+def _capabilities_baseline(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     by_container = {c.get("name", ""): _added_capabilities(c, _DEFAULT_CAPABILITIES) for c in _containers(spec)}
     offenders = [name for name, added in by_container.items() if added]
     if not offenders:
@@ -151,17 +151,17 @@ def _capabilities_baseline(metadata: Object, spec: Object) -> Violation | None:
     return Violation("non-default capabilities", detail)
 
 
-def _host_namespaces(metadata: Object, spec: Object) -> Violation | None:
+def _host_namespaces(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     shared = [f"{field}=true" for field in ("hostNetwork", "hostPID", "hostIPC") if spec.get(field)]
     return Violation("host namespaces", ", ".join(shared)) if shared else None
 
 
-def _host_path(metadata: Object, spec: Object) -> Violation | None:
+def _host_path(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     offenders = [v.get("name", "") for v in spec.get("volumes") or () if v.get("hostPath") is not None]
     return Violation("hostPath volumes", f"{_plural('volume', offenders)} {_quoted(offenders)}") if offenders else None
 
 
-def _host_ports(metadata: Object, spec: Object) -> Violation | None:
+def _host_ports(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     by_container = {
         c.get("name", ""): [str(p["hostPort"]) for p in c.get("ports") or () if p.get("hostPort")]
         for c in _containers(spec)
@@ -175,14 +175,14 @@ def _host_ports(metadata: Object, spec: Object) -> Violation | None:
     return Violation("hostPort", detail)
 
 
-def _privileged(metadata: Object, spec: Object) -> Violation | None:
+def _privileged(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     offenders = [c.get("name", "") for c in _containers(spec) if _security_context(c).get("privileged")]
     if offenders:
         return Violation("privileged", f"{_name_containers(offenders)} must not set securityContext.privileged=true")
     return None
 
 
-def _proc_mount(metadata: Object, spec: Object) -> Violation | None:
+def _proc_mount(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     by_container = {c.get("name", ""): _security_context(c).get("procMount", "Default") for c in _containers(spec)}
     offenders = [name for name, kind in by_container.items() if kind != "Default"]
     if not offenders:
@@ -200,11 +200,11 @@ _SELINUX_1_31 = _SELINUX_1_0 | {"container_engine_t"}
 def _selinux(allowed: frozenset[str]) -> CheckPod:
     """Return the check that forbids an SELinux user or role, and any type outside ``allowed``."""
 
-    def check(metadata: Object, spec: Object) -> Violation | None:
+    def check(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
         types: set[str] = set()
         fields: set[str] = set()
 
-        def record_forbidden(holder: Object) -> bool:
+        def record_forbidden(holder: v1.PodSpec | v1.Container) -> bool:
             options = _security_context(holder).get("seLinuxOptions") or {}
             forbidden_types = {options.get("type", "")} - allowed
             set_fields = {field for field in ("user", "role") if options.get(field)}
@@ -229,7 +229,7 @@ _SECCOMP_POD = "seccomp.security.alpha.kubernetes.io/pod"
 _SECCOMP_CONTAINER = "container.seccomp.security.alpha.kubernetes.io/"
 
 
-def _seccomp_annotations(metadata: Object, spec: Object) -> Violation | None:
+def _seccomp_annotations(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     """Check the seccomp annotations, which held the profile before 1.19."""
     annotations = metadata.get("annotations") or {}
     keys = [_SECCOMP_POD, *(_SECCOMP_CONTAINER + c.get("name", "") for c in _containers(spec))]
@@ -245,7 +245,7 @@ def _seccomp_annotations(metadata: Object, spec: Object) -> Violation | None:
     return None
 
 
-def _seccomp_type(holder: Object) -> str | None:
+def _seccomp_type(holder: v1.PodSpec | v1.Container) -> str | None:
     """Return the type of the seccomp profile, or None if none is set."""
     profile = _security_context(holder).get("seccompProfile")
     return None if profile is None else profile.get("type", "")
@@ -255,7 +255,7 @@ def _is_forbidden_seccomp(kind: str | None) -> bool:
     return kind is not None and kind not in ("Localhost", "RuntimeDefault")
 
 
-def _seccomp_baseline(metadata: Object, spec: Object) -> Violation | None:
+def _seccomp_baseline(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     """Forbid seccomp profiles other than the runtime's default or a local one."""
     by_container = {c.get("name", ""): _seccomp_type(c) for c in _containers(spec)}
     setters = _setters(
@@ -290,7 +290,7 @@ _SYSCTLS_1_37 = _SYSCTLS_1_32 | {"net.ipv4.tcp_slow_start_after_idle", "net.ipv4
 
 
 def _sysctls(allowed: frozenset[str]) -> CheckPod:
-    def check(metadata: Object, spec: Object) -> Violation | None:
+    def check(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
         names = [s.get("name", "") for s in _security_context(spec).get("sysctls") or ()]
         offenders = [name for name in names if name not in allowed]
         return Violation("forbidden sysctls", ", ".join(offenders)) if offenders else None
@@ -298,8 +298,8 @@ def _sysctls(allowed: frozenset[str]) -> CheckPod:
     return check
 
 
-def _host_process(metadata: Object, spec: Object) -> Violation | None:
-    def is_host_process(holder: Object) -> bool:
+def _host_process(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
+    def is_host_process(holder: v1.PodSpec | v1.Container) -> bool:
         return bool((_security_context(holder).get("windowsOptions") or {}).get("hostProcess"))
 
     setters = _setters(is_host_process(spec), [c.get("name", "") for c in _containers(spec) if is_host_process(c)])
@@ -308,20 +308,22 @@ def _host_process(metadata: Object, spec: Object) -> Violation | None:
     return Violation("hostProcess", f"{setters} must not set securityContext.windowsOptions.hostProcess=true")
 
 
-def _hosts(handler: Object | None) -> list[str]:
+def _hosts(handler: v1.Probe | v1.LifecycleHandler | None) -> list[str]:
     """Return the hosts that a probe or lifecycle hook targets instead of its pod."""
     actions = ((handler or {}).get(kind) or {} for kind in ("httpGet", "tcpSocket"))
     return [action["host"] for action in actions if action.get("host")]
 
 
-def _probe_hosts(metadata: Object, spec: Object) -> Violation | None:
+def _probe_hosts(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     """Forbid ``host`` in probes and hooks, with which a pod could make the kubelet send requests to the node or its
     neighbours.
     """
     by_container: dict[str, list[str]] = {}
     for container in _containers(spec):
         hooks = container.get("lifecycle") or {}
-        handlers = [container.get(f"{kind}Probe") for kind in ("liveness", "readiness", "startup")]
+        handlers: list[v1.Probe | v1.LifecycleHandler | None] = [
+            container.get(kind) for kind in ("livenessProbe", "readinessProbe", "startupProbe")
+        ]
         handlers += [hooks.get("postStart"), hooks.get("preStop")]
         by_container[container.get("name", "")] = [host for handler in handlers for host in _hosts(handler)]
     offenders = sorted(name for name, hosts in by_container.items() if hosts)
@@ -338,7 +340,7 @@ def _probe_hosts(metadata: Object, spec: Object) -> Violation | None:
 # --- restricted -------------------------------------------------------------------------------------------------
 
 
-def _privilege_escalation(metadata: Object, spec: Object) -> Violation | None:
+def _privilege_escalation(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     offenders = [
         c.get("name", "") for c in _containers(spec) if _security_context(c).get("allowPrivilegeEscalation", True)
     ]
@@ -348,7 +350,7 @@ def _privilege_escalation(metadata: Object, spec: Object) -> Violation | None:
     return Violation("allowPrivilegeEscalation != false", detail)
 
 
-def _capabilities_restricted(metadata: Object, spec: Object) -> Violation | None:
+def _capabilities_restricted(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     allowed = frozenset(("NET_BIND_SERVICE",))
     details = []
     missing_drop_all = [
@@ -367,21 +369,21 @@ def _capabilities_restricted(metadata: Object, spec: Object) -> Violation | None
     return Violation("unrestricted capabilities", "; ".join(details)) if details else None
 
 
-_VOLUMES = (
+_VOLUMES: Final = (
     "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "image", "persistentVolumeClaim", "projected", "secret",
 )  # fmt: skip
-_RESTRICTED_VOLUMES = (
+_RESTRICTED_VOLUMES: Final = (
     "hostPath", "gcePersistentDisk", "awsElasticBlockStore", "gitRepo", "nfs", "iscsi", "glusterfs", "rbd",
     "flexVolume", "cinder", "cephfs", "flocker", "fc", "azureFile", "vsphereVolume", "quobyte", "azureDisk",
     "photonPersistentDisk", "portworxVolume", "scaleIO", "storageos",
 )  # fmt: skip
 
 
-def _restricted_volume_type(volume: Object) -> str:
+def _restricted_volume_type(volume: v1.Volume) -> str:
     return next((kind for kind in _RESTRICTED_VOLUMES if volume.get(kind) is not None), "unknown")
 
 
-def _restricted_volumes(metadata: Object, spec: Object) -> Violation | None:
+def _restricted_volumes(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     offenders = [v for v in spec.get("volumes") or () if all(v.get(kind) is None for kind in _VOLUMES)]
     if not offenders:
         return None
@@ -394,7 +396,7 @@ def _restricted_volumes(metadata: Object, spec: Object) -> Violation | None:
     return Violation("restricted volume types", detail)
 
 
-def _run_as_non_root(metadata: Object, spec: Object) -> Violation | None:
+def _run_as_non_root(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     pod = _security_context(spec).get("runAsNonRoot")
     by_container = {c.get("name", ""): _security_context(c).get("runAsNonRoot") for c in _containers(spec)}
     reason = "runAsNonRoot != true"
@@ -407,13 +409,13 @@ def _run_as_non_root(metadata: Object, spec: Object) -> Violation | None:
     return None
 
 
-def _run_as_user(metadata: Object, spec: Object) -> Violation | None:
+def _run_as_user(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     offenders = [c.get("name", "") for c in _containers(spec) if _security_context(c).get("runAsUser") == 0]
     setters = _setters(_security_context(spec).get("runAsUser") == 0, offenders)
     return Violation("runAsUser=0", f"{setters} must not set runAsUser=0") if setters else None
 
 
-def _seccomp_restricted(metadata: Object, spec: Object) -> Violation | None:
+def _seccomp_restricted(metadata: v1.ObjectMeta, spec: v1.PodSpec) -> Violation | None:
     explicit = _seccomp_baseline(metadata, spec)
     if explicit is not None:
         return explicit
@@ -500,7 +502,7 @@ def checks(level: str, minor: int) -> tuple[CheckPod, ...]:
     return tuple(version.check for name, version in by_id.items() if name not in overridden)
 
 
-def violations(level: str, minor: int | None, metadata: Object, spec: Object) -> list[Violation]:
+def violations(level: str, minor: int | None, metadata: v1.ObjectMeta, spec: v1.PodSpec) -> list[Violation]:
     """Return a pod's violations of a Pod Security level; ``minor`` None means the latest version."""
     if level not in (BASELINE, RESTRICTED):
         return []

@@ -1,6 +1,8 @@
 """The Priority plugin: sets a pod's ``priority`` from its PriorityClass, else from the default class, else to zero."""
 
-from minik8s.apimachinery.meta import Object
+from typing import cast
+
+from minik8s.apimachinery import v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.context import Context
 
@@ -14,15 +16,16 @@ class Priority(Plugin):
     def __init__(self, context: Context) -> None:
         self._context = context
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return
         spec = attributes.obj["spec"]
         if attributes.operation == "UPDATE":
-            old_spec = (attributes.old or {}).get("spec") or {}
-            for field in ("priority", "preemptionPolicy"):
-                if field in old_spec:
-                    spec.setdefault(field, old_spec[field])
+            old_spec: v1.PodSpec = attributes.old["spec"] if attributes.old else {"containers": []}
+            if "priority" in old_spec:
+                spec.setdefault("priority", old_spec["priority"])
+            if "preemptionPolicy" in old_spec:
+                spec.setdefault("preemptionPolicy", old_spec["preemptionPolicy"])
             return
 
         name, value, policy = self._resolve(attributes, spec.get("priorityClassName") or "")
@@ -40,7 +43,7 @@ class Priority(Plugin):
         spec["priority"] = value
         spec["preemptionPolicy"] = policy
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.PriorityClass]) -> None:
         """Reject a second PriorityClass with ``globalDefault``."""
         if attributes.resource_path != "priorityclasses" or not (attributes.obj or {}).get("globalDefault"):
             return
@@ -52,13 +55,14 @@ class Priority(Plugin):
             why = f"PriorityClass {name} is already marked as default. Only one default can exist"
             raise attributes.forbidden(why)
 
-    def _default_class(self) -> Object | None:
+    def _default_class(self) -> v1.PriorityClass | None:
         classes = self._context.endpoint("scheduling.k8s.io", "priorityclasses")
         candidates = [entry for entry in classes.cache.entries() if b"globalDefault" in entry.body]
-        defaults = [c for c in map(classes.decode_entry, candidates) if c.get("globalDefault")]
+        decoded = [cast(v1.PriorityClass, classes.decode_entry(entry)) for entry in candidates]
+        defaults = [c for c in decoded if c.get("globalDefault")]
         return min(defaults, key=lambda c: c.get("value", 0), default=None)
 
-    def _resolve(self, attributes: Attributes, name: str) -> tuple[str, int, str]:
+    def _resolve(self, attributes: Attributes[v1.Pod], name: str) -> tuple[str, int, str]:
         """Return the class name, priority and preemption policy for a pod that names this class, or none."""
         classes = self._context.endpoint("scheduling.k8s.io", "priorityclasses")
         if not name:
@@ -72,7 +76,7 @@ class Priority(Plugin):
             )
         entry = classes.cache.get(name)
         if entry is not None:
-            priority_class = classes.decode_entry(entry)
+            priority_class = cast(v1.PriorityClass, classes.decode_entry(entry))
             return name, priority_class.get("value", 0), priority_class.get("preemptionPolicy", "PreemptLowerPriority")
         if name in SYSTEM:
             return name, SYSTEM[name], "PreemptLowerPriority"

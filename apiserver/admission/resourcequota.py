@@ -9,12 +9,13 @@ resource quota controller refunds the charge for an object whose write fails lat
 
 import asyncio
 from collections.abc import Iterable
+from typing import cast
 
 from minik8s.api.podresources import Amounts
 from minik8s.api.resourcequota import IGNORED, Evaluator, evaluators, in_all_scopes, scope_selectors
-from minik8s.apimachinery import errors, quantity
+from minik8s.apimachinery import errors, meta, quantity, v1
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.quantity import Quantity
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
@@ -35,7 +36,7 @@ class AdmissionWaiter:
 
     __slots__ = ("attributes", "done", "evaluator")
 
-    def __init__(self, attributes: Attributes, evaluator: Evaluator) -> None:
+    def __init__(self, attributes: Attributes[ReadOnlyObject], evaluator: Evaluator[ReadOnlyObject]) -> None:
         self.attributes = attributes
         self.evaluator = evaluator
         self.done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -56,16 +57,18 @@ class ResourceQuota(Plugin):
 
     handles = frozenset({"CREATE", "UPDATE"})
 
-    def __init__(self, endpoint: Endpoint, lister: Lister, limited: Iterable[Object] = ()) -> None:
+    def __init__(
+        self, endpoint: Endpoint, lister: Lister[v1.ResourceQuota], limited: Iterable[ReadOnlyObject] = ()
+    ) -> None:
         self._endpoint = endpoint
         self._lister = lister
         self._limited = tuple(limited)
         self._evaluators = evaluators(current_world().time)
         self._waiting: dict[str, list[AdmissionWaiter]] = {}
-        self._last_written: dict[str, Object] = {}
+        self._last_written: dict[str, v1.ResourceQuota] = {}
         endpoint.cache.listeners.append(self._on_cache_change)
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[ReadOnlyObject]) -> None:
         namespace = attributes.namespace
         resource = attributes.resource
         if not namespace or not resource.namespaced or (not self._limited and not self._lister.list(namespace)):
@@ -110,7 +113,7 @@ class ResourceQuota(Plugin):
             unfinished = self._waiting.pop(namespace)
             _finish(unfinished, errors.internal("resource quota evaluation was broken off"))
 
-    def _quotas(self, namespace: str) -> list[Object]:
+    def _quotas(self, namespace: str) -> list[v1.ResourceQuota]:
         """Return the newest known version of each quota in the namespace; the watch cache may lag behind our own
         writes.
         """
@@ -124,7 +127,7 @@ class ResourceQuota(Plugin):
         if change is not None and written is not None and change.revision >= _revision(written):
             del self._last_written[change.key]
 
-    def _newer(self, key: str, cached: Object) -> Object:
+    def _newer(self, key: str, cached: v1.ResourceQuota) -> v1.ResourceQuota:
         written = self._last_written.get(key)
         if written is None:
             return cached
@@ -133,7 +136,7 @@ class ResourceQuota(Plugin):
             return cached
         return written
 
-    async def _charge(self, quotas: list[Object], batch: list[AdmissionWaiter]) -> None:
+    async def _charge(self, quotas: list[v1.ResourceQuota], batch: list[AdmissionWaiter]) -> None:
         """Check a batch of requests in order and write their usage; after a conflict, check again against the changed
         quotas.
         """
@@ -166,26 +169,31 @@ class ResourceQuota(Plugin):
             quotas = conflicted
         _finish(batch, errors.conflict(self._endpoint.resource, quotas[0]["metadata"]["name"]))
 
-    async def _write(self, quota: Object, used: Amounts) -> Object | None:
+    async def _write(self, quota: v1.ResourceQuota, used: Amounts) -> v1.ResourceQuota | None:
         """Write a quota's usage. Return the current quota after a conflict, and None on success or if the quota was
         deleted.
         """
         endpoint = self._endpoint
         metadata = quota["metadata"]
         key = f"{metadata['namespace']}/{metadata['name']}"
-        status = {**(quota.get("status") or {}), "used": {name: str(amount) for name, amount in sorted(used.items())}}
-        new = {**quota, "status": status}
+        status: v1.ResourceQuotaStatus = {
+            **(quota.get("status") or {}),
+            "used": {name: str(amount) for name, amount in sorted(used.items())},
+        }
+        new: v1.ResourceQuota = {**quota, "status": status}
         try:
-            revision = await endpoint.store.replace(endpoint.storage_key(key), endpoint.encode(new), _revision(quota))
+            revision = await endpoint.store.replace(
+                endpoint.storage_key(key), endpoint.encode(meta.untyped(new)), _revision(quota)
+            )
         except RevisionConflict as conflict:
             if conflict.current is None:
                 return None
-            return endpoint.decode_value(conflict.current.value, conflict.current.revision)
+            return cast(v1.ResourceQuota, endpoint.decode_value(conflict.current.value, conflict.current.revision))
         self._last_written[key] = {**new, "metadata": {**metadata, "resourceVersion": str(revision)}}
         return None
 
 
-def _changes_scope(evaluator: Evaluator, attributes: Attributes) -> bool:
+def _changes_scope(evaluator: Evaluator[ReadOnlyObject], attributes: Attributes[ReadOnlyObject]) -> bool:
     if attributes.subresource or attributes.old is None or attributes.obj is None:
         return False
     return evaluator.changes_scope(attributes.old, attributes.obj)
@@ -196,7 +204,7 @@ def _finish(batch: list[AdmissionWaiter], error: StatusError | None = None) -> N
         waiter.finish(error)
 
 
-def _revision(obj: Object) -> int:
+def _revision(obj: v1.ResourceQuota) -> int:
     return int(obj["metadata"]["resourceVersion"])
 
 
@@ -208,11 +216,11 @@ def parsed(amounts: dict[str, str] | None) -> Amounts:
 
 
 def check_request(
-    quotas: list[Object],
+    quotas: list[v1.ResourceQuota],
     used: list[Amounts],
-    evaluator: Evaluator,
-    attributes: Attributes,
-    limited: Iterable[Object] = (),
+    evaluator: Evaluator[ReadOnlyObject],
+    attributes: Attributes[ReadOnlyObject],
+    limited: Iterable[ReadOnlyObject] = (),
 ) -> list[Amounts]:
     """Check a request against the quotas, and return each quota's usage with the request added. Raise 403 if a quota
     would be exceeded.
@@ -250,7 +258,10 @@ def check_request(
 
 
 def _relevant(
-    quotas: list[Object], used: list[Amounts], evaluator: Evaluator, attributes: Attributes
+    quotas: list[v1.ResourceQuota],
+    used: list[Amounts],
+    evaluator: Evaluator[ReadOnlyObject],
+    attributes: Attributes[ReadOnlyObject],
 ) -> tuple[list[int], set[str]]:
     """Return the indexes of the quotas that the object counts against, and the resources that they limit."""
     obj = attributes.obj
@@ -271,7 +282,7 @@ def _relevant(
     return relevant, covered
 
 
-def _delta(evaluator: Evaluator, attributes: Attributes) -> Amounts:
+def _delta(evaluator: Evaluator[ReadOnlyObject], attributes: Attributes[ReadOnlyObject]) -> Amounts:
     """Return the usage that the request adds. Decreases are ignored here; the quota controller releases them."""
     assert attributes.obj is not None, "an object is created or updated"
     usage = evaluator.usage(attributes.obj)
@@ -287,7 +298,11 @@ def _delta(evaluator: Evaluator, attributes: Attributes) -> Amounts:
 
 
 def _require_cover(
-    evaluator: Evaluator, attributes: Attributes, limited: Iterable[Object], delta: Amounts, covered: set[str]
+    evaluator: Evaluator[ReadOnlyObject],
+    attributes: Attributes[ReadOnlyObject],
+    limited: Iterable[ReadOnlyObject],
+    delta: Amounts,
+    covered: set[str],
 ) -> None:
     """Reject the request if it consumes one of the configured ``limitedResources`` that no quota covers."""
     uncovered: set[str] = set()
@@ -300,9 +315,14 @@ def _require_cover(
         raise attributes.forbidden(f"insufficient quota to consume: {','.join(sorted(uncovered))}")
 
 
-def _require_scopes(quotas: list[Object], evaluator: Evaluator, obj: Object, limited: Iterable[Object]) -> None:
+def _require_scopes(
+    quotas: list[v1.ResourceQuota],
+    evaluator: Evaluator[ReadOnlyObject],
+    obj: ReadOnlyObject,
+    limited: Iterable[ReadOnlyObject],
+) -> None:
     """Reject an object in one of the ``matchScopes`` of the configured ``limitedResources`` that no quota covers."""
-    required: list[Object] = []
+    required: list[v1.ScopedResourceSelectorRequirement] = []
     for rule in limited:
         required += [scope for scope in rule.get("matchScopes") or () if evaluator.in_scope(scope, obj)]
     if not required:
@@ -315,7 +335,7 @@ def _require_scopes(quotas: list[Object], evaluator: Evaluator, obj: Object, lim
         raise StatusError(500, "", f"insufficient quota to match these scopes: [{' '.join(uncovered)}]")
 
 
-def _format_scope(scope: Object) -> str:
+def _format_scope(scope: v1.ScopedResourceSelectorRequirement) -> str:
     values = " ".join(scope.get("values") or ())
     return f"{{{scope['scopeName']} {scope.get('operator', '')} [{values}]}}"
 

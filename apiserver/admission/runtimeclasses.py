@@ -1,10 +1,11 @@
 """The RuntimeClass plugin: copies the overhead and scheduling constraints of a pod's RuntimeClass into the pod."""
 
 from math import inf
+from typing import cast
 
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.endpoint import Endpoint
@@ -20,11 +21,11 @@ class RuntimeClasses(Plugin):
     resources = frozenset({"pods"})
     handles = frozenset({"CREATE"})
 
-    def __init__(self, endpoint: Endpoint, classes: Lister) -> None:
+    def __init__(self, endpoint: Endpoint, classes: Lister[v1.RuntimeClass]) -> None:
         self._endpoint = endpoint
         self._classes = classes
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return
         runtime_class = await self._runtime_class(attributes)
@@ -41,7 +42,7 @@ class RuntimeClasses(Plugin):
         if scheduling := runtime_class.get("scheduling"):
             await sliced(_merge_scheduling, attributes, spec, scheduling)
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return
         overhead = attributes.obj["spec"].get("overhead")
@@ -55,7 +56,7 @@ class RuntimeClasses(Plugin):
         elif overhead:
             raise attributes.forbidden(_UNDEFINED)
 
-    async def _runtime_class(self, attributes: Attributes) -> Object | None:
+    async def _runtime_class(self, attributes: Attributes[v1.Pod]) -> v1.RuntimeClass | None:
         assert attributes.obj is not None, "the callers have checked"
         name = attributes.obj["spec"].get("runtimeClassName")
         if not name:
@@ -66,14 +67,14 @@ class RuntimeClasses(Plugin):
         live = await self._endpoint.read_from_store(name)  # it may just have been created
         if live is None:
             raise attributes.forbidden(f"pod rejected: RuntimeClass {quote(name)} not found")
-        return live[0]
+        return cast(v1.RuntimeClass, live[0])
 
 
-def _is_same_overhead(overhead: Object | None, other: Object) -> bool:
+def _is_same_overhead(overhead: dict[str, str] | None, other: dict[str, str]) -> bool:
     return semantic_equal(overhead, other, "core.v1.PodSpec", "overhead")
 
 
-def _merge_scheduling(attributes: Attributes, spec: Object, scheduling: Object) -> None:
+def _merge_scheduling(attributes: Attributes[v1.Pod], spec: v1.PodSpec, scheduling: v1.Scheduling) -> None:
     """Merge a RuntimeClass's node selector and tolerations into the pod spec."""
     class_selector = scheduling.get("nodeSelector") or {}
     pod_selector = spec.get("nodeSelector") or {}
@@ -89,9 +90,9 @@ def _merge_scheduling(attributes: Attributes, spec: Object, scheduling: Object) 
         spec["tolerations"] = _without_redundant(tolerations)
 
 
-def _without_redundant(tolerations: list[Object]) -> list[Object]:
+def _without_redundant(tolerations: list[v1.Toleration]) -> list[v1.Toleration]:
     """Return the tolerations that no other one covers. Of equal ones, the first stays."""
-    kept: list[Object] = []
+    kept: list[v1.Toleration] = []
     for i, toleration in enumerate(tolerations):
         checkpoint()
         later = [other for other in tolerations[i + 1 :] if other != toleration]
@@ -100,7 +101,7 @@ def _without_redundant(tolerations: list[Object]) -> list[Object]:
     return kept
 
 
-def _covers(wide: Object, narrow: Object) -> bool:
+def _covers(wide: v1.Toleration, narrow: v1.Toleration) -> bool:
     """Return whether ``wide`` tolerates every taint that ``narrow`` does, and for at least as long."""
     if wide == narrow:
         return True

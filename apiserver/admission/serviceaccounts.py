@@ -5,10 +5,10 @@ Upstream: ``plugin/pkg/admission/serviceaccount``.
 
 import asyncio
 from collections.abc import Iterator
+from typing import cast
 
 from minik8s.api.poddefaults import token_projection
-from minik8s.apimachinery import errors, meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import errors, meta, v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.context import Context
 from minik8s.util.strconv import parse_bool
@@ -28,7 +28,7 @@ class ServiceAccounts(Plugin):
     def __init__(self, context: Context) -> None:
         self._context = context
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.operation != "CREATE" or attributes.obj is None:
             return
         pod = attributes.obj
@@ -45,7 +45,7 @@ class ServiceAccounts(Plugin):
         if not spec.get("imagePullSecrets") and account.get("imagePullSecrets"):
             spec["imagePullSecrets"] = account["imagePullSecrets"]
 
-    async def validate(self, attributes: Attributes) -> None:
+    async def validate(self, attributes: Attributes[v1.Pod]) -> None:
         created = attributes.resource_path == "pods" and attributes.operation == "CREATE"
         if attributes.obj is None or not (created or attributes.resource_path == "pods/ephemeralcontainers"):
             return
@@ -58,11 +58,11 @@ class ServiceAccounts(Plugin):
         if not parse_bool((account["metadata"].get("annotations") or {}).get(_ENFORCE_ANNOTATION, "")):
             return
         if not created:
-            spec = {"ephemeralContainers": spec.get("ephemeralContainers")}
+            spec = meta.pick(spec, "ephemeralContainers")
         if why := _unlisted_secret_error(spec, account):
             raise attributes.forbidden(why)
 
-    async def _account(self, attributes: Attributes, name: str) -> Object:
+    async def _account(self, attributes: Attributes[v1.Pod], name: str) -> v1.ServiceAccount:
         """Return the named service account. Wait briefly for ``default``, which a controller creates in each new
         namespace.
         """
@@ -74,23 +74,22 @@ class ServiceAccounts(Plugin):
                 await asyncio.sleep(_DEFAULT_INTERVAL_SECONDS)
             entry = endpoint.cache.get(key)
             if entry is not None:
-                account: Object = endpoint.decode_entry(entry)
-                return account
+                return cast(v1.ServiceAccount, endpoint.decode_entry(entry))
             live = live if attempt else await endpoint.read_from_store(key)
             if live is not None:
-                return live[0]
+                return cast(v1.ServiceAccount, live[0])
         text = f"error looking up service account {key}: serviceaccount {errors.quote(name)} not found"
         raise attributes.forbidden(text)
 
 
-def _mirror_problem(spec: Object) -> str:
+def _mirror_problem(spec: v1.PodSpec) -> str:
     """Return an error message if a mirror pod references a service account or secrets, which its kubelet could then
     read.
     """
     if spec.get("serviceAccountName"):
         return "a mirror pod may not reference service accounts"
     volumes = spec.get("volumes") or ()
-    sources: list[Object] = []
+    sources: list[v1.VolumeProjection] = []
     for volume in volumes:
         sources += (volume.get("projected") or {}).get("sources") or ()
     mounts_secret = any(map(_references_secret, volumes)) or any("secret" in source for source in sources)
@@ -102,14 +101,14 @@ def _mirror_problem(spec: Object) -> str:
     return ""
 
 
-def _references_secret(volume: Object) -> bool:
+def _references_secret(volume: v1.Volume) -> bool:
     if "secret" in volume or "azureFile" in volume:
         return True
     sources = [value for value in volume.values() if isinstance(value, dict)]
     return any("secretRef" in source or "nodePublishSecretRef" in source for source in sources)
 
 
-def _containers(spec: Object) -> Iterator[tuple[str, Object]]:
+def _containers(spec: v1.PodSpec) -> Iterator[tuple[str, v1.Container]]:
     """Yield each container of a pod, after the words for its kind in error messages."""
     for kind, field in (
         ("init container", "initContainers"),
@@ -120,19 +119,19 @@ def _containers(spec: Object) -> Iterator[tuple[str, Object]]:
             yield kind, container
 
 
-def _secrets_of(container: Object) -> list[tuple[str, str]]:
+def _secrets_of(container: v1.Container) -> list[tuple[str, str]]:
     """Return the secrets that a container's environment references, each with a description of where."""
     secrets: list[tuple[str, str]] = []
     for variable in container.get("env") or ():
         if reference := (variable.get("valueFrom") or {}).get("secretKeyRef"):
             secrets.append((f"envVar {variable.get('name', '')}", reference.get("name", "")))
     for source in container.get("envFrom") or ():
-        if reference := source.get("secretRef"):
-            secrets.append(("envFrom", reference.get("name", "")))
+        if secret := source.get("secretRef"):
+            secrets.append(("envFrom", secret.get("name", "")))
     return secrets
 
 
-def _unlisted_secret_error(spec: Object, account: Object) -> str:
+def _unlisted_secret_error(spec: v1.PodSpec, account: v1.ServiceAccount) -> str:
     """Return an error message if the pod references a secret that its account does not list. Used with
     enforce-mountable-secrets.
     """
@@ -155,14 +154,14 @@ def _unlisted_secret_error(spec: Object, account: Object) -> str:
     return ""
 
 
-def _automounts(spec: Object, account: Object) -> bool:
+def _automounts(spec: v1.PodSpec, account: v1.ServiceAccount) -> bool:
     for holder in (spec, account):
         if "automountServiceAccountToken" in holder:
             return bool(holder["automountServiceAccountToken"])
     return True
 
 
-def _mount_token(spec: Object) -> None:
+def _mount_token(spec: v1.PodSpec) -> None:
     """Add a projected volume with a bound token, the CA and the namespace, and mount it in each container where the
     path is free.
     """
@@ -174,11 +173,11 @@ def _mount_token(spec: Object) -> None:
     existing = next((v["name"] for v in volumes if v.get("name", "").startswith(_VOLUME_PREFIX)), None)
     name = existing or _VOLUME_PREFIX + meta.random_suffix()
     for container in unmounted:
-        mount = {"name": name, "readOnly": True, "mountPath": MOUNT_PATH}
+        mount: v1.VolumeMount = {"name": name, "readOnly": True, "mountPath": MOUNT_PATH}
         container.setdefault("volumeMounts", []).append(mount)
     if existing is None:
         volumes.append({"name": name, "projected": token_projection()})
 
 
-def _uses_mount_path(container: Object) -> bool:
+def _uses_mount_path(container: v1.Container) -> bool:
     return any(mount.get("mountPath") == MOUNT_PATH for mount in container.get("volumeMounts") or ())

@@ -2,7 +2,7 @@
 minutes.
 """
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 
 NOT_READY = "node.kubernetes.io/not-ready"
@@ -16,7 +16,7 @@ class TaintNodesByCondition(Plugin):
     resources = frozenset({"nodes"})
     handles = frozenset({"CREATE"})
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[v1.Node]) -> None:
         if attributes.resource_path != "nodes" or attributes.obj is None:
             return
         taints = attributes.obj.setdefault("spec", {}).setdefault("taints", [])
@@ -30,10 +30,10 @@ class DefaultTolerationSeconds(Plugin):
     resources = frozenset({"pods"})
     handles = frozenset({"CREATE", "UPDATE"})
 
-    async def admit(self, attributes: Attributes) -> None:
+    async def admit(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return
-        tolerations: list[Object] = attributes.obj["spec"].setdefault("tolerations", [])
+        tolerations: list[v1.Toleration] = attributes.obj["spec"].setdefault("tolerations", [])
         for key in (NOT_READY, UNREACHABLE):
             if not any(_tolerates(t, key) for t in tolerations):
                 tolerations.append(
@@ -41,5 +41,5 @@ class DefaultTolerationSeconds(Plugin):
                 )
 
 
-def _tolerates(toleration: Object, key: str) -> bool:
+def _tolerates(toleration: v1.Toleration, key: str) -> bool:
     return toleration.get("key", "") in (key, "") and toleration.get("effect", "") in ("NoExecute", "")

@@ -2,8 +2,9 @@
 (KEP-4742).
 """
 
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from typing import Any
+
+from minik8s.apimachinery import meta, v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 
@@ -14,19 +15,22 @@ class PodTopologyLabels(Plugin):
     resources = frozenset({"pods"})
     handles = frozenset({"CREATE"})
 
-    def __init__(self, nodes: Lister) -> None:
+    def __init__(self, nodes: Lister[v1.Node]) -> None:
         self._nodes = nodes
 
-    async def admit(self, attributes: Attributes) -> None:
-        obj = attributes.obj or {}
+    async def admit(self, attributes: Attributes[Any]) -> None:
+        if attributes.obj is None:
+            return
         if attributes.resource_path == "pods/binding":
-            target = obj.get("target") or {}
+            binding: v1.Binding = attributes.obj
+            target = binding.get("target") or {}
             if target.get("kind") == "Node":  # as upstream, although a Binding may leave the kind out
-                self._copy_labels(obj, target.get("name") or "")
+                self._copy_labels(binding, target.get("name") or "")
         elif attributes.resource_path == "pods":
-            self._copy_labels(obj, obj["spec"].get("nodeName") or "")
+            pod: v1.Pod = attributes.obj
+            self._copy_labels(pod, pod["spec"].get("nodeName") or "")
 
-    def _copy_labels(self, obj: Object, node: str) -> None:
+    def _copy_labels(self, obj: v1.Pod | v1.Binding, node: str) -> None:
         """Copy the node's topology labels to the object, over any that it has."""
         node_object = self._nodes.get(node) if node else None
         node_labels = meta.labels(node_object) if node_object is not None else {}

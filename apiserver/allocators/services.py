@@ -1,6 +1,7 @@
 """Allocates and releases a Service's ClusterIPs, NodePorts and health check port when it is written."""
 
 from collections.abc import Iterator
+from typing import cast
 
 import orjson
 
@@ -11,7 +12,7 @@ from minik8s.api.validation.service_rules import (
     wants_health_check_port,
     wants_node_ports,
 )
-from minik8s.apimachinery import errors, meta
+from minik8s.apimachinery import errors, meta, v1
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
@@ -220,7 +221,7 @@ class ServiceAllocator:
 
 
 def _addresses_of(spec: Object) -> list[str]:
-    if not has_cluster_ip(spec) or spec.get("type") == "ExternalName":
+    if not has_cluster_ip(cast(v1.ServiceSpec, spec)) or spec.get("type") == "ExternalName":
         return []
     return list(spec.get("clusterIPs") or [spec["clusterIP"]])
 

@@ -2,22 +2,24 @@
 
 import re
 from collections.abc import Sequence
+from typing import cast
 
 from minik8s.api.validation.admission_rules import validate_policy, validate_policy_binding, validate_webhooks
 from minik8s.api.validation.conditions import validate_conditions
 from minik8s.api.validation.mutation_rules import validate_mutating_binding, validate_mutating_policy
 from minik8s.api.validation.objectmeta import keep_for_status
 from minik8s.api.validation.objectmeta import validate_update as validate_metadata_update
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
 from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ObjectT
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 # --- webhooks ---------------------------------------------------------------------------------------------------
 
 
-class WebhooksStrategy(Strategy):
+class WebhooksStrategy(Strategy[v1.MutatingWebhookConfiguration]):
     allow_unconditional_update = False
     columns = (
         NAME,
@@ -25,7 +27,7 @@ class WebhooksStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.MutatingWebhookConfiguration) -> None:
         for webhook in obj.get("webhooks") or ():
             webhook.setdefault("failurePolicy", "Fail")
             webhook.setdefault("matchPolicy", "Equivalent")
@@ -40,25 +42,29 @@ class WebhooksStrategy(Strategy):
             for rule in webhook.get("rules") or ():
                 rule.setdefault("scope", "*")
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.MutatingWebhookConfiguration) -> None:
         obj["metadata"]["generation"] = 1
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.MutatingWebhookConfiguration, old: v1.MutatingWebhookConfiguration) -> None:
         if self.differs(new.get("webhooks"), old.get("webhooks"), "webhooks"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.MutatingWebhookConfiguration) -> list[FieldError]:
         webhooks = obj.get("webhooks") or []
         return validate_webhooks(webhooks) or _match_condition_errors(webhooks, [])
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(
+        self, new: v1.MutatingWebhookConfiguration, old: v1.MutatingWebhookConfiguration
+    ) -> list[FieldError]:
         errors = validate_metadata_update(new["metadata"], old["metadata"])
         webhooks = new.get("webhooks") or []
         stored = old.get("webhooks") or []
         return errors + (validate_webhooks(webhooks, stored) or _match_condition_errors(webhooks, stored))
 
 
-def _match_condition_errors(webhooks: Sequence[Object], stored: Sequence[Object]) -> list[FieldError]:
+def _match_condition_errors(
+    webhooks: Sequence[v1.MutatingWebhook], stored: Sequence[v1.MutatingWebhook]
+) -> list[FieldError]:
     """Return errors for webhook match conditions that do not compile, except those already stored."""
     stored_conditions = [webhook.get("matchConditions") or [] for webhook in stored]
     errors: list[FieldError] = []
@@ -68,14 +74,14 @@ def _match_condition_errors(webhooks: Sequence[Object], stored: Sequence[Object]
             # Loads the type checker.
             from minik8s.apiserver.admission.compilation import compile_errors_of_conditions  # noqa: PLC0415
 
-            errors += compile_errors_of_conditions(conditions, f"webhooks[{i}].matchConditions")
+            errors += compile_errors_of_conditions(map(meta.untyped, conditions), f"webhooks[{i}].matchConditions")
     return errors
 
 
 # --- admission policies -----------------------------------------------------------------------------------------
 
 
-def _default_match(constraints: Object | None) -> None:
+def _default_match(constraints: v1.MatchResources | None) -> None:
     if constraints is None:
         return
     constraints.setdefault("matchPolicy", "Equivalent")
@@ -86,11 +92,11 @@ def _default_match(constraints: Object | None) -> None:
             rule.setdefault("scope", "*")
 
 
-def _param_kind_cell(kind: Object) -> str:
+def _param_kind_cell(kind: v1.ParamKind) -> str:
     return f"{kind.get('apiVersion', '')}/{kind.get('kind', '')}" if kind else "<unset>"
 
 
-def _param_ref_cell(reference: Object) -> str:
+def _param_ref_cell(reference: v1.ParamRef) -> str:
     if not reference:
         return "<unset>"
     return "/".join(p for p in (reference.get("namespace"), reference.get("name")) if p) or "*"
@@ -101,16 +107,16 @@ _PARAM_KIND = Column(
 )
 
 
-class _PolicyStrategy(Strategy):
+def _default_policy(spec: v1.MutatingAdmissionPolicySpec | v1.ValidatingAdmissionPolicySpec) -> None:
+    spec.setdefault("failurePolicy", "Fail")
+    _default_match(spec.get("matchConstraints"))
+
+
+class _PolicyStrategy(Strategy[ObjectT]):
     allow_unconditional_update = False
     has_generation = True
 
-    def default(self, obj: Object) -> None:
-        spec = obj.setdefault("spec", {})
-        spec.setdefault("failurePolicy", "Fail")
-        _default_match(spec.get("matchConstraints"))
-
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: ObjectT, old: ObjectT) -> list[FieldError]:
         """Allow the errors that the stored policy has too: an earlier release checked its expressions less."""
         errors = self.rules(new)
         stored = {(str(error.bad_value), error.detail) for error in self.rules(old)} if errors else set()
@@ -118,7 +124,7 @@ class _PolicyStrategy(Strategy):
         return validate_metadata_update(new["metadata"], old["metadata"]) + new_errors
 
 
-class MutatingPolicyStrategy(_PolicyStrategy):
+class MutatingPolicyStrategy(_PolicyStrategy[v1.MutatingAdmissionPolicy]):
     columns = (
         NAME,
         Column("Mutations", at("spec.mutations", (), len), "integer", description="The number of mutations."),
@@ -126,17 +132,20 @@ class MutatingPolicyStrategy(_PolicyStrategy):
         AGE,
     )
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def default(self, obj: v1.MutatingAdmissionPolicy) -> None:
+        _default_policy(obj.setdefault("spec", {}))
+
+    def rules(self, obj: v1.MutatingAdmissionPolicy) -> list[FieldError]:
         errors = validate_mutating_policy(obj["spec"], "spec")
         if errors:
             return errors
         # Loads the type checker.
         from minik8s.apiserver.admission.compilation import compile_errors_of_mutating_policy  # noqa: PLC0415
 
-        return compile_errors_of_mutating_policy(obj["spec"], "spec")
+        return compile_errors_of_mutating_policy(meta.untyped(obj["spec"]), "spec")
 
 
-class AdmissionPolicyStrategy(_PolicyStrategy):
+class AdmissionPolicyStrategy(_PolicyStrategy[v1.ValidatingAdmissionPolicy]):
     has_status = True
     columns = (
         NAME,
@@ -145,20 +154,23 @@ class AdmissionPolicyStrategy(_PolicyStrategy):
         AGE,
     )
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def default(self, obj: v1.ValidatingAdmissionPolicy) -> None:
+        _default_policy(obj.setdefault("spec", {}))
+
+    def prepare_for_status_update(self, new: v1.ValidatingAdmissionPolicy, old: v1.ValidatingAdmissionPolicy) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"])
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ValidatingAdmissionPolicy) -> list[FieldError]:
         errors = validate_policy(obj["spec"], obj["metadata"].get("name", ""), "spec")
         if errors:
             return errors
         # Loads the type checker.
         from minik8s.apiserver.admission.compilation import compile_errors_of_policy  # noqa: PLC0415
 
-        return compile_errors_of_policy(obj["spec"], "spec")
+        return compile_errors_of_policy(meta.untyped(obj["spec"]), "spec")
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.ValidatingAdmissionPolicy, old: v1.ValidatingAdmissionPolicy) -> list[FieldError]:
         status = new.get("status") or {}
         errors = []
         for i, warning in enumerate((status.get("typeChecking") or {}).get("expressionWarnings") or ()):
@@ -168,22 +180,22 @@ class AdmissionPolicyStrategy(_PolicyStrategy):
             errors += _validate_field_ref(warning.get("fieldRef", "").strip(), f"{path}.fieldRef")
         return errors + validate_conditions(status.get("conditions") or [], "status.conditions")
 
-    def before_create(self, obj: Object, now: str | None = None) -> None:
+    def before_create(self, obj: v1.ValidatingAdmissionPolicy, now: str | None = None) -> None:
         super().before_create(obj, now)
         _check_types(obj)
 
-    def before_update(self, new: Object, old: Object) -> None:
+    def before_update(self, new: v1.ValidatingAdmissionPolicy, old: v1.ValidatingAdmissionPolicy) -> None:
         super().before_update(new, old)
         if new["metadata"].get("generation") != old["metadata"].get("generation"):
             _check_types(new)
 
 
-def _check_types(policy: Object) -> None:
+def _check_types(policy: v1.ValidatingAdmissionPolicy) -> None:
     """Write type-checking warnings into the policy's status. Upstream's controller manager does this asynchronously."""
     # Loads the type checker.
     from minik8s.apiserver.admission.policies.typechecking import expression_warnings  # noqa: PLC0415
 
-    warnings = expression_warnings(policy["spec"])
+    warnings = cast(list[v1.ExpressionWarning], expression_warnings(meta.untyped(policy["spec"])))
     policy["status"] = {
         **policy.get("status", {}),
         "observedGeneration": policy["metadata"]["generation"],
@@ -191,7 +203,7 @@ def _check_types(policy: Object) -> None:
     }
 
 
-class AdmissionPolicyBindingStrategy(Strategy):
+class AdmissionPolicyBindingStrategy(Strategy[v1.ValidatingAdmissionPolicyBinding]):
     allow_unconditional_update = False
     has_generation = True
     columns = (
@@ -203,15 +215,15 @@ class AdmissionPolicyBindingStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.ValidatingAdmissionPolicyBinding) -> None:
         _default_match(obj.setdefault("spec", {}).get("matchResources"))
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ValidatingAdmissionPolicyBinding) -> list[FieldError]:
         return validate_policy_binding(obj["spec"], "spec")
 
 
 class MutatingBindingStrategy(AdmissionPolicyBindingStrategy):
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ValidatingAdmissionPolicyBinding) -> list[FieldError]:
         return validate_mutating_binding(obj["spec"], "spec")
 
 

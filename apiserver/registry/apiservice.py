@@ -6,9 +6,8 @@
 import base64
 
 from minik8s.api.validation import objectmeta
-from minik8s.apimachinery import errors, meta, names
+from minik8s.apimachinery import errors, meta, names, v1
 from minik8s.apimachinery.errors import FieldError, Literal
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
@@ -24,18 +23,18 @@ _MAX_GROUP_PRIORITY = 20_000
 _MAX_VERSION_PRIORITY = 1000
 
 
-def _service_cell(service: Object | None) -> str:
+def _service_cell(service: v1.APIServiceReference | None) -> str:
     return "Local" if service is None else f"{service.get('namespace', '')}/{service.get('name', '')}"
 
 
-def _available_cell(obj: Object, now: float) -> str:
+def _available_cell(obj: v1.APIService, now: float) -> str:
     condition = meta.get_condition(obj, AVAILABLE) or {"status": "Unknown"}
     status = str(condition["status"])
     reason = condition.get("reason")
     return f"{status} ({reason})" if reason and status != "True" else status
 
 
-class APIServiceStrategy(Strategy):
+class APIServiceStrategy(Strategy[v1.APIService]):
     has_status = True
     allow_unconditional_update = False
     columns = (
@@ -47,21 +46,21 @@ class APIServiceStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.APIService) -> None:
         service = obj["spec"].get("service")
         if service is not None:
             service.setdefault("port", 443)
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.APIService) -> None:
         obj["status"] = {}
         if obj["spec"].get("service") is None:
             meta.set_condition(obj["status"], LOCAL)
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.APIService, old: v1.APIService) -> None:
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
-    def validate(self, obj: Object) -> list[FieldError]:
+    def validate(self, obj: v1.APIService) -> list[FieldError]:
         spec = obj["spec"]
         expected = f"{spec.get('version', '')}.{spec.get('group', '')}"
 
@@ -72,10 +71,10 @@ class APIServiceStrategy(Strategy):
 
         return objectmeta.validate(obj["metadata"], False, validate_name) + self.rules(obj)
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.APIService, old: v1.APIService) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.validate(new)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.APIService) -> list[FieldError]:
         spec = obj["spec"]
         group = spec.get("group", "")
         version = spec.get("version", "")
@@ -96,7 +95,7 @@ class APIServiceStrategy(Strategy):
                 field_errors.append(errors.invalid_value(f"spec.{field}", spec.get(field, 0), detail))
         return field_errors + _validate_service(spec)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.APIService, old: v1.APIService) -> list[FieldError]:
         conditions = (new.get("status") or {}).get("conditions") or []
         return [
             errors.not_supported(f"status.conditions[{i}].status", condition.get("status", ""), _STATUSES)
@@ -105,7 +104,7 @@ class APIServiceStrategy(Strategy):
         ]
 
 
-def _validate_service(spec: Object) -> list[FieldError]:
+def _validate_service(spec: v1.APIServiceSpec) -> list[FieldError]:
     """Validate an APIService's Service reference and TLS settings. A local APIService has neither."""
     service = spec.get("service")
     bundle = spec.get("caBundle")

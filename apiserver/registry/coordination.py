@@ -4,7 +4,7 @@ from math import inf
 
 from minik8s.api.validation.objectmeta import NON_NEGATIVE
 from minik8s.api.validation.rules import Field, Table
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
@@ -14,7 +14,7 @@ _SPEC = Table(
 )
 
 
-class LeaseStrategy(Strategy):
+class LeaseStrategy(Strategy[v1.Lease]):
     allow_create_on_update = True
     # An update without a resourceVersion could take the lease from its current holder.
     allow_unconditional_update = False
@@ -24,7 +24,7 @@ class LeaseStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.Lease) -> None:
         obj.setdefault("spec", {})
 
     table = Table(Field("spec", rule=_SPEC))

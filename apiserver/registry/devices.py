@@ -2,7 +2,6 @@
 ResourceSlices.
 """
 
-from minik8s.api import resourceclaims
 from minik8s.api.resourceclaims import DeviceId
 from minik8s.api.validation import objectmeta
 from minik8s.api.validation.conditions import validate_conditions
@@ -16,26 +15,25 @@ from minik8s.api.validation.device_rules import (
 )
 from minik8s.api.validation.rules import Field, Table
 from minik8s.api.validation.slice_rules import validate_claim_status, validate_slice, validate_slice_update
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import FieldError, too_many
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _MAX_CONDITIONS = 8
 
 
-class DeviceClassStrategy(Strategy):
+class DeviceClassStrategy(Strategy[v1.DeviceClass]):
     has_generation = True
     table = Table(Field("spec", rule=validate_class))
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.DeviceClass, old: v1.DeviceClass) -> list[FieldError]:
         """Leave an unchanged spec alone: an earlier release checked its selectors less."""
         if self.differs(new.get("spec"), old.get("spec"), "spec"):
             return super().validate_update(new, old)
         return objectmeta.validate_update(new["metadata"], old["metadata"])
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.DeviceClass, old: v1.DeviceClass | None = None) -> list[str]:
         if not obj["spec"].get("extendedResourceName"):
             return []
         return [
@@ -44,7 +42,7 @@ class DeviceClassStrategy(Strategy):
         ]
 
 
-class DeviceTaintRuleStrategy(Strategy):
+class DeviceTaintRuleStrategy(Strategy[v1.DeviceTaintRule]):
     has_status = True
     has_generation = True
     table = Table(
@@ -54,10 +52,10 @@ class DeviceTaintRuleStrategy(Strategy):
         )
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.DeviceTaintRule) -> None:
         default_taint(obj.setdefault("spec", {}).setdefault("taint", {}))
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.DeviceTaintRule, old: v1.DeviceTaintRule) -> None:
         """Reset the taint's ``timeAdded`` to now when its effect changes, unless the client sets a new time."""
         taint = new["spec"]["taint"]
         old_taint = (old.get("spec") or {}).get("taint") or {}
@@ -65,24 +63,24 @@ class DeviceTaintRuleStrategy(Strategy):
             taint["timeAdded"] = meta.now_rfc3339()
         super().prepare_for_update(new, old)
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.DeviceTaintRule, old: v1.DeviceTaintRule) -> None:
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.DeviceTaintRule, old: v1.DeviceTaintRule) -> list[FieldError]:
         conditions = (new.get("status") or {}).get("conditions") or []
         errors = validate_conditions(conditions, "status.conditions")
         if len(conditions) > _MAX_CONDITIONS:
             errors.append(too_many("status.conditions", len(conditions), _MAX_CONDITIONS))
         return errors
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.DeviceTaintRule, old: v1.DeviceTaintRule | None = None) -> list[str]:
         if obj["spec"]["taint"].get("effect") != "None":
             return []
         return ["spec.taint.effect: in this cluster, the status does not preview which pods NoExecute would evict"]
 
 
-def _state_cell(claim: Object, now: float) -> str:
+def _state_cell(claim: v1.ResourceClaim, now: float) -> str:
     is_deleted = bool(claim["metadata"].get("deletionTimestamp"))
     status = claim.get("status") or {}
     states = ["deleted"] if is_deleted else []
@@ -93,15 +91,15 @@ def _state_cell(claim: Object, now: float) -> str:
     return ",".join(states)
 
 
-def _device_id(entry: Object) -> DeviceId:
+def _device_id(entry: v1.AllocatedDeviceStatus | v1.DeviceRequestAllocationResult) -> DeviceId:
     return entry["driver"], entry["pool"], entry["device"]
 
 
-def _allocated_devices(status: Object) -> set[DeviceId]:
-    return set(map(_device_id, resourceclaims.results(status.get("allocation"))))
+def _allocated_devices(status: v1.ResourceClaimStatus) -> set[DeviceId]:
+    return set(map(_device_id, ((status.get("allocation") or {}).get("devices") or {}).get("results") or ()))
 
 
-class ResourceClaimStrategy(Strategy):
+class ResourceClaimStrategy(Strategy[v1.ResourceClaim]):
     has_status = True
     columns = (
         NAME,
@@ -110,13 +108,13 @@ class ResourceClaimStrategy(Strategy):
     )
     table = Table(Field("spec", rule=validate_claim))
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.ResourceClaim) -> None:
         default_claim(obj.setdefault("spec", {}))
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.ResourceClaim, old: v1.ResourceClaim) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.immutable(new, old, "spec")
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.ResourceClaim, old: v1.ResourceClaim) -> None:
         """Drop the status entries of devices that are no longer allocated."""
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
@@ -127,27 +125,27 @@ class ResourceClaimStrategy(Strategy):
             if not status["devices"]:
                 del status["devices"]
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.ResourceClaim, old: v1.ResourceClaim) -> list[FieldError]:
         return validate_claim_status(new, old)
 
 
-class ResourceClaimTemplateStrategy(Strategy):
+class ResourceClaimTemplateStrategy(Strategy[v1.ResourceClaimTemplate]):
     table = Table(Field("spec", rule=Table(Field("spec", rule=validate_claim))))
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.ResourceClaimTemplate) -> None:
         default_claim(obj.setdefault("spec", {}).setdefault("spec", {}))
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ResourceClaimTemplate) -> list[FieldError]:
         metadata = (obj.get("spec") or {}).get("metadata") or {}
         errors = objectmeta.validate_labels(metadata.get("labels") or {}, "spec.metadata.labels")
         errors += objectmeta.validate_annotations(metadata.get("annotations") or {}, "spec.metadata.annotations")
         return errors + super().rules(obj)
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.ResourceClaimTemplate, old: v1.ResourceClaimTemplate) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.immutable(new, old, "spec")
 
 
-class ResourceSliceStrategy(Strategy):
+class ResourceSliceStrategy(Strategy[v1.ResourceSlice]):
     has_generation = True
     selectable = ("spec.nodeName", "spec.driver", "spec.pool.name")
     columns = (
@@ -159,12 +157,12 @@ class ResourceSliceStrategy(Strategy):
     )
     table = Table(Field("spec", rule=validate_slice))
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.ResourceSlice) -> None:
         for device in (obj.get("spec") or {}).get("devices") or ():
             for taint in device.get("taints") or ():
                 default_taint(taint)
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: v1.ResourceSlice) -> dict[str, str]:
         spec = obj.get("spec") or {}
         return super().selectable_fields(obj) | {
             "spec.nodeName": spec.get("nodeName", ""),
@@ -172,10 +170,10 @@ class ResourceSliceStrategy(Strategy):
             "spec.pool.name": (spec.get("pool") or {}).get("name", ""),
         }
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.ResourceSlice, old: v1.ResourceSlice) -> list[FieldError]:
         return validate_slice_update(new.get("spec") or {}, old.get("spec") or {}, "spec")
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.ResourceSlice, old: v1.ResourceSlice | None = None) -> list[str]:
         spec = obj.get("spec") or {}
         warnings = [
             f"spec.devices[{i}].bindingConditions: not supported in this cluster: the device is never allocated"

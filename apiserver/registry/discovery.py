@@ -6,9 +6,8 @@ from collections.abc import Callable, Sequence
 from minik8s.api.validation.containers import PROTOCOLS
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.rules import Field, Table
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_many
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.core.small_kinds import summarize_list, validate_endpoint_ip
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
@@ -20,16 +19,16 @@ _MAX_ADDRESSES = 100
 _MAX_PORTS = 20000
 
 
-def _ports_cell(ports: Sequence[Object]) -> str:
+def _ports_cell(ports: Sequence[v1.EndpointPort]) -> str:
     return summarize_list([str(p.get("port") or p.get("name") or "*") for p in ports], "<unset>")
 
 
-def _addresses_cell(endpoints: Sequence[Object]) -> str:
+def _addresses_cell(endpoints: Sequence[v1.Endpoint]) -> str:
     addresses = [address for endpoint in endpoints for address in endpoint.get("addresses") or ()]
     return summarize_list(addresses, "<unset>")
 
 
-class EndpointSliceStrategy(Strategy):
+class EndpointSliceStrategy(Strategy[v1.EndpointSlice]):
     columns = (
         NAME,
         Column("AddressType", at("addressType"), description="IPv4, IPv6 or FQDN."),
@@ -38,20 +37,20 @@ class EndpointSliceStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.EndpointSlice) -> None:
         for port in obj.get("ports") or ():
             port.setdefault("name", "")
             port.setdefault("protocol", "TCP")
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.EndpointSlice) -> None:
         obj["metadata"]["generation"] = 1
         _drop_topology(obj)
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.EndpointSlice, old: v1.EndpointSlice | None = None) -> list[str]:
         is_new_fqdn = old is None and obj["addressType"] == "FQDN"
         return ["spec.addressType: FQDN endpoints are deprecated"] if is_new_fqdn else []
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.EndpointSlice, old: v1.EndpointSlice) -> None:
         """Increment the generation when anything that consumers read changes, since an EndpointSlice has no spec."""
         fields = ("endpoints", "ports", "addressType")
         relabelled = new["metadata"].get("labels") != old["metadata"].get("labels")
@@ -60,7 +59,7 @@ class EndpointSliceStrategy(Strategy):
         if new.get("endpoints") != old.get("endpoints"):
             _drop_topology(new)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.EndpointSlice) -> list[FieldError]:
         address_type = obj.get("addressType", "")
         endpoints = obj.get("endpoints") or []
         ports = obj.get("ports") or []
@@ -73,18 +72,18 @@ class EndpointSliceStrategy(Strategy):
             return [*errors, too_many("ports", len(ports), _MAX_PORTS)]
         return errors + _validate_ports(ports)
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.EndpointSlice, old: v1.EndpointSlice) -> list[FieldError]:
         return self.immutable(new, old, "addressType")
 
 
-def _drop_topology(endpoint_slice: Object) -> None:
+def _drop_topology(endpoint_slice: v1.EndpointSlice) -> None:
     """Drop each ``deprecatedTopology``, which cannot be written through v1."""
     for endpoint in endpoint_slice.get("endpoints") or ():
         if "deprecatedTopology" in endpoint:
             del endpoint["deprecatedTopology"]
 
 
-def _validate_endpoint(endpoint: Object, address_type: str, path: str) -> list[FieldError]:
+def _validate_endpoint(endpoint: v1.Endpoint, address_type: str, path: str) -> list[FieldError]:
     addresses = endpoint.get("addresses") or []
     errors: list[FieldError] = []
     if not addresses:
@@ -150,7 +149,7 @@ _PORT = Table(
 )
 
 
-def _validate_ports(ports: list[Object]) -> list[FieldError]:
+def _validate_ports(ports: list[v1.EndpointPort]) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for i, port in enumerate(ports):

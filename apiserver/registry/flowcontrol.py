@@ -4,21 +4,21 @@ from collections.abc import Sequence
 
 from minik8s.api.validation.flow_rules import validate_flow_schema, validate_flow_status, validate_priority_level
 from minik8s.api.validation.objectmeta import keep_for_status
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import FieldError
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Cell, Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _DEFAULT_PRECEDENCE = 1000
 _DEFAULT_SHARES = 30
-_DEFAULT_QUEUING = {"queues": 64, "handSize": 8, "queueLengthLimit": 50}
+_DEFAULT_QUEUING: v1.QueuingConfiguration = {"queues": 64, "handSize": 8, "queueLengthLimit": 50}
 
 
-def _dangling_cell(conditions: Sequence[Object]) -> str:
+def _dangling_cell(conditions: Sequence[v1.Condition]) -> str:
     return next((c.get("status", "") for c in conditions if c.get("type") == "Dangling"), "?")
 
 
-class FlowSchemaStrategy(Strategy):
+class FlowSchemaStrategy(Strategy[v1.FlowSchema]):
     has_status = True
     has_generation = True
     columns = (
@@ -47,24 +47,24 @@ class FlowSchemaStrategy(Strategy):
         ),
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.FlowSchema) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("matchingPrecedence"):
             spec["matchingPrecedence"] = _DEFAULT_PRECEDENCE
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.FlowSchema, old: v1.FlowSchema) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"], reset_uid=True)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.FlowSchema) -> list[FieldError]:
         errors = validate_flow_schema(obj["spec"], obj["metadata"].get("name", ""), "spec")
         return errors + validate_flow_status(obj)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.FlowSchema, old: v1.FlowSchema) -> list[FieldError]:
         return validate_flow_status(new)
 
 
-def _shares_cell(obj: Object, now: float) -> int | str:
+def _shares_cell(obj: v1.PriorityLevelConfiguration, now: float) -> int | str:
     spec = obj.get("spec") or {}
     for kind in ("limited", "exempt"):
         level = spec.get(kind) or {}
@@ -77,7 +77,7 @@ def _queuing_cell(field: str) -> Cell:
     return at("spec.limited.limitResponse.queuing", {}, lambda queuing: queuing.get(field, "<none>"))
 
 
-class PriorityLevelStrategy(Strategy):
+class PriorityLevelStrategy(Strategy[v1.PriorityLevelConfiguration]):
     has_status = True
     has_generation = True
     columns = (
@@ -90,7 +90,7 @@ class PriorityLevelStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.PriorityLevelConfiguration) -> None:
         spec = obj.setdefault("spec", {})
         if spec.get("type") == "Exempt":
             exempt = spec.setdefault("exempt", {})
@@ -101,17 +101,17 @@ class PriorityLevelStrategy(Strategy):
             spec["limited"].setdefault("lendablePercent", 0)
             queuing = (spec["limited"].get("limitResponse") or {}).get("queuing")
             if queuing is not None:
-                for field, value in _DEFAULT_QUEUING.items():
+                for field in ("queues", "handSize", "queueLengthLimit"):
                     if not queuing.get(field):
-                        queuing[field] = value
+                        queuing[field] = _DEFAULT_QUEUING[field]
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.PriorityLevelConfiguration, old: v1.PriorityLevelConfiguration) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"], reset_uid=True)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.PriorityLevelConfiguration) -> list[FieldError]:
         errors = validate_priority_level(obj["spec"], obj["metadata"].get("name", ""), "spec")
         return errors + validate_flow_status(obj)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.PriorityLevelConfiguration, old: v1.PriorityLevelConfiguration) -> list[FieldError]:
         return validate_flow_status(new)

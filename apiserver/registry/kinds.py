@@ -31,7 +31,7 @@ from minik8s.apiserver.registry.strategy import Strategy
 
 # Keyed by kind name, which is unique; the two Event and the two HorizontalPodAutoscaler versions each share a
 # strategy.
-BY_KIND: dict[str, type[Strategy]] = {
+BY_KIND: dict[str, type[Strategy[Any]]] = {
     "APIService": apiservice.APIServiceStrategy,
     "CertificateSigningRequest": signing_requests.CertificateRequestStrategy,
     "ClusterRole": rbac.RoleStrategy,
@@ -101,8 +101,8 @@ BY_KIND: dict[str, type[Strategy]] = {
 class Conversion(NamedTuple):
     """Lossless conversion functions between a kind's storage version and another served version."""
 
-    to_served: Callable[[dict[str, Any]], dict[str, Any]]
-    to_stored: Callable[[dict[str, Any]], dict[str, Any]]
+    to_served: Callable[[Any], Any]
+    to_stored: Callable[[Any], Any]
 
 
 # By group and version of the served form.

@@ -1,5 +1,7 @@
 """The strategies of PodDisruptionBudgets, PriorityClasses and RuntimeClasses."""
 
+from typing import Final, Literal
+
 from minik8s.api.validation.conditions import validate_conditions
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.objectmeta import validate_labels
@@ -7,11 +9,10 @@ from minik8s.api.validation.objectmeta import validate_update as validate_metada
 from minik8s.api.validation.resource_rules import validate_resources
 from minik8s.api.validation.rules import Field, Table, validate_non_negative
 from minik8s.api.validation.scheduling_rules import validate_tolerations
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
-from minik8s.apimachinery.table import Column, at
+from minik8s.apimachinery.table import Cell, Column, at
 from minik8s.apiserver.registry.apps.rolling import validate_at_most_100_percent, validate_int_or_percent
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
@@ -22,7 +23,11 @@ _SYSTEM_CLASSES = {"system-node-critical": 2_000_001_000, "system-cluster-critic
 _EVICTION = Table(Field("unhealthyPodEvictionPolicy", choices=("AlwaysAllow", "IfHealthyBudget")))
 
 
-class DisruptionBudgetStrategy(Strategy):
+def _limit_cell(field: Literal["minAvailable", "maxUnavailable"]) -> Cell:
+    return at("spec", {}, lambda spec: str(spec.get(field, "N/A")))
+
+
+class DisruptionBudgetStrategy(Strategy[v1.PodDisruptionBudget]):
     has_status = True
     has_generation = True
     allow_unconditional_update = False
@@ -30,12 +35,12 @@ class DisruptionBudgetStrategy(Strategy):
         NAME,
         Column(
             "Min Available",
-            lambda obj, now: str((obj.get("spec") or {}).get("minAvailable", "N/A")),
+            _limit_cell("minAvailable"),
             description="How many pods must stay available.",
         ),
         Column(
             "Max Unavailable",
-            lambda obj, now: str((obj.get("spec") or {}).get("maxUnavailable", "N/A")),
+            _limit_cell("maxUnavailable"),
             description="How many pods can be down at once.",
         ),
         Column(
@@ -50,7 +55,7 @@ class DisruptionBudgetStrategy(Strategy):
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         return []  # upstream applies only the generic name rules
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.PodDisruptionBudget) -> list[FieldError]:
         spec = obj.get("spec") or {}
         errors: list[FieldError] = []
         if "minAvailable" in spec and "maxUnavailable" in spec:
@@ -62,17 +67,17 @@ class DisruptionBudgetStrategy(Strategy):
         errors += validate_label_selector(spec.get("selector"), "spec.selector")
         return errors + _EVICTION(spec, "spec")
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.PodDisruptionBudget, old: v1.PodDisruptionBudget) -> list[FieldError]:
         status = new.get("status") or {}
         errors = validate_conditions(status.get("conditions") or [], "status.conditions")
-        counts = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
+        counts: Final = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
         return errors + validate_non_negative(status, "status", *counts)
 
 
 _PREEMPTION = Table(Field("preemptionPolicy", need=True, choices=("PreemptLowerPriority", "Never")))
 
 
-class PriorityClassStrategy(Strategy):
+class PriorityClassStrategy(Strategy[v1.PriorityClass]):
     columns = (
         NAME,
         Column("Value", at("value", 0), "integer", description="The priority of pods in this class."),
@@ -86,13 +91,13 @@ class PriorityClassStrategy(Strategy):
         Column("PreemptionPolicy", at("preemptionPolicy"), description="Whether the class's pods preempt others."),
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.PriorityClass) -> None:
         obj.setdefault("preemptionPolicy", "PreemptLowerPriority")
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.PriorityClass) -> None:
         obj["metadata"]["generation"] = 1
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.PriorityClass) -> list[FieldError]:
         name = obj["metadata"].get("name", "")
         value = obj.get("value", 0)
         errors: list[FieldError] = []
@@ -105,7 +110,7 @@ class PriorityClassStrategy(Strategy):
             errors.append(forbidden_field("value", detail))
         return errors + _PREEMPTION(obj)
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.PriorityClass, old: v1.PriorityClass) -> list[FieldError]:
         # Immutable fields need no second validation.
         errors = validate_metadata_update(new["metadata"], old["metadata"])
         if new.get("value", 0) != old.get("value", 0):
@@ -113,7 +118,7 @@ class PriorityClassStrategy(Strategy):
         return errors + self.immutable(new, old, "preemptionPolicy")
 
 
-def _system_class_problem(obj: Object, name: str, value: int) -> str:
+def _system_class_problem(obj: v1.PriorityClass, name: str, value: int) -> str:
     if name not in _SYSTEM_CLASSES:
         return f"{name} is not a known system priority class"
     if value != _SYSTEM_CLASSES[name]:
@@ -124,7 +129,7 @@ def _system_class_problem(obj: Object, name: str, value: int) -> str:
 _HANDLER = Table(Field("handler", form=names.dns1123_label, unset=""))
 
 
-class RuntimeClassStrategy(Strategy):
+class RuntimeClassStrategy(Strategy[v1.RuntimeClass]):
     allow_unconditional_update = False
     allow_create_on_update = True
     columns = (
@@ -133,7 +138,7 @@ class RuntimeClassStrategy(Strategy):
         AGE,
     )
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.RuntimeClass) -> list[FieldError]:
         scheduling = obj.get("scheduling") or {}
         errors = _HANDLER(obj)
         errors += validate_resources({"limits": (obj.get("overhead") or {}).get("podFixed") or {}}, "overhead")
@@ -144,6 +149,6 @@ class RuntimeClassStrategy(Strategy):
         duplicates = [i for i, is_duplicate in enumerate(repeated(identities)) if is_duplicate]
         return errors + [duplicate(f"scheduling.tolerations[{i}]", tolerations[i]) for i in duplicates]
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.RuntimeClass, old: v1.RuntimeClass) -> list[FieldError]:
         errors = validate_metadata_update(new["metadata"], old["metadata"]) + self.rules(new)
         return errors + self.immutable(new, old, "handler")

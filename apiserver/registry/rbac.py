@@ -1,9 +1,9 @@
 """The strategies of Roles, ClusterRoles and their bindings. Upstream: ``pkg/registry/rbac``."""
 
 from minik8s.api.validation.rules import struct
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ObjectT
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Cell, Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
@@ -12,7 +12,7 @@ _GROUP = "rbac.authorization.k8s.io"
 _CREATED = Column("Created At", at("metadata.creationTimestamp", None), "date", "", AGE.description)
 
 
-class _RBACStrategy(Strategy):
+class _RBACStrategy(Strategy[ObjectT]):
     allow_create_on_update = True
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
@@ -20,10 +20,10 @@ class _RBACStrategy(Strategy):
         return names.path_segment_name(name)
 
 
-class RoleStrategy(_RBACStrategy):
+class RoleStrategy(_RBACStrategy[v1.ClusterRole]):
     columns = (NAME, _CREATED)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ClusterRole) -> list[FieldError]:
         namespaced = self.resource.namespaced
         errors: list[FieldError] = []
         for i, rule in enumerate(obj.get("rules") or ()):
@@ -41,7 +41,7 @@ class RoleStrategy(_RBACStrategy):
         return errors
 
 
-def _validate_policy_rule(rule: Object, namespaced: bool, path: str) -> list[FieldError]:
+def _validate_policy_rule(rule: v1.PolicyRule, namespaced: bool, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if not rule.get("verbs"):
         errors.append(required(f"{path}.verbs", "verbs must contain at least one value"))
@@ -61,20 +61,23 @@ def _validate_policy_rule(rule: Object, namespaced: bool, path: str) -> list[Fie
 
 
 def _subjects_cell(kind: str) -> Cell:
-    return lambda obj, now: ", ".join(s.get("name", "") for s in obj.get("subjects") or () if s.get("kind") == kind)
+    def cell(obj: v1.RoleBinding, now: float) -> str:
+        return ", ".join(s.get("name", "") for s in obj.get("subjects") or () if s.get("kind") == kind)
+
+    return cell
 
 
-def _accounts_cell(obj: Object, now: float) -> str:
+def _accounts_cell(obj: v1.RoleBinding, now: float) -> str:
     accounts = (s for s in obj.get("subjects") or () if s.get("kind") == "ServiceAccount")
     return ", ".join(f"{a.get('namespace', '')}/{a.get('name', '')}" for a in accounts)
 
 
-def _role_cell(obj: Object, now: float) -> str:
+def _role_cell(obj: v1.RoleBinding, now: float) -> str:
     reference = obj.get("roleRef") or {}
     return f"{reference.get('kind', '')}/{reference.get('name', '')}"
 
 
-class BindingStrategy(_RBACStrategy):
+class BindingStrategy(_RBACStrategy[v1.RoleBinding]):
     columns = (
         NAME,
         Column("Role", _role_cell, description="The role that is granted."),
@@ -84,7 +87,7 @@ class BindingStrategy(_RBACStrategy):
         Column("ServiceAccounts", _accounts_cell, description="The service accounts that get the role.", priority=1),
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.RoleBinding) -> None:
         reference = obj.setdefault("roleRef", {})
         if not reference.get("apiGroup"):
             reference["apiGroup"] = _GROUP
@@ -92,7 +95,7 @@ class BindingStrategy(_RBACStrategy):
             if not subject.get("apiGroup") and subject.get("kind") in ("User", "Group"):
                 subject["apiGroup"] = _GROUP
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.RoleBinding) -> list[FieldError]:
         reference = obj["roleRef"]
         kinds = ("Role", "ClusterRole") if self.resource.namespaced else ("ClusterRole",)
         errors: list[FieldError] = []
@@ -109,14 +112,14 @@ class BindingStrategy(_RBACStrategy):
             errors += _validate_subject(subject, self.resource.namespaced, f"subjects[{i}]")
         return errors
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.RoleBinding, old: v1.RoleBinding) -> list[FieldError]:
         if self.differs(new.get("roleRef"), old.get("roleRef"), "roleRef"):
             bad_value = struct(new["roleRef"], APIGroup=new["roleRef"]["apiGroup"], kind="", name="")
             return [invalid_value("roleRef", bad_value, "cannot change roleRef")]
         return []
 
 
-def _validate_subject(subject: Object, namespaced: bool, path: str) -> list[FieldError]:
+def _validate_subject(subject: v1.Subject, namespaced: bool, path: str) -> list[FieldError]:
     kind = subject.get("kind", "")
     name = subject.get("name", "")
     group = subject.get("apiGroup", "")

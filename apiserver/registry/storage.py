@@ -1,6 +1,6 @@
 """The strategies of StorageClasses, VolumeAttachments and the CSI kinds."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from minik8s.api.validation.csi_rules import (
     validate_attachment,
@@ -15,13 +15,13 @@ from minik8s.api.validation.csi_rules import (
 from minik8s.api.validation.objectmeta import keep_for_status
 from minik8s.api.validation.rules import Field, Table
 from minik8s.api.validation.storage_class_rules import validate_parameters, validate_topologies
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     forbidden_field,
     not_supported,
 )
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.core.node_labels import DEPRECATIONS
 from minik8s.apiserver.registry.core.persistent_volumes import validate_inline_volume
@@ -34,19 +34,27 @@ def _provisioner_problems(name: str) -> list[str]:
     return names.qualified_name(name.lower())
 
 
-def _name_cell(obj: Object, now: float) -> str:
+def _name_cell(obj: v1.StorageClass, now: float) -> str:
     annotations = obj["metadata"].get("annotations") or {}
     is_default = any(annotations.get(key) == "true" for key in _DEFAULT_CLASS)
     return obj["metadata"].get("name", "") + (" (default)" if is_default else "")
 
 
-def _validate_class_reclaim_policy(storage_class: Object, path: str) -> list[FieldError]:
+def _setting_cell(field: str, default: object) -> Callable[[ReadOnlyObject, float], object]:
+    return lambda obj, now: obj.get(field, default)
+
+
+def _attach_required_cell(spec: v1.CSIDriverSpec) -> bool:
+    return spec.get("attachRequired", True)
+
+
+def _validate_class_reclaim_policy(storage_class: v1.StorageClass, path: str) -> list[FieldError]:
     policy = storage_class.get("reclaimPolicy")
     policies = ("Delete", "Retain")
     return [not_supported("reclaimPolicy", policy, policies)] if policy and policy not in policies else []
 
 
-class StorageClassStrategy(Strategy):
+class StorageClassStrategy(Strategy[v1.StorageClass]):
     table = Table(
         Field("provisioner", need=True, form=_provisioner_problems),
         Field("parameters", rule=validate_parameters),
@@ -59,23 +67,23 @@ class StorageClassStrategy(Strategy):
         Column("Provisioner", at("provisioner"), description="The provisioner that creates volumes."),
         Column(
             "ReclaimPolicy",
-            lambda obj, now: obj.get("reclaimPolicy", "Delete"),
+            _setting_cell("reclaimPolicy", "Delete"),
             description="The reclaim policy of new volumes.",
         ),
         Column(
             "VolumeBindingMode",
-            lambda obj, now: obj.get("volumeBindingMode", "Immediate"),
+            _setting_cell("volumeBindingMode", "Immediate"),
             description="Whether binding waits for a pod.",
         ),
         Column("AllowVolumeExpansion", at("allowVolumeExpansion", False), description="Whether claims can grow."),
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.StorageClass) -> None:
         obj.setdefault("reclaimPolicy", "Delete")
         obj.setdefault("volumeBindingMode", "Immediate")
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.StorageClass, old: v1.StorageClass) -> list[FieldError]:
         errors = [
             forbidden_field(f, f"updates to {f} are forbidden.")
             for f in ("parameters", "provisioner", "reclaimPolicy")
@@ -83,7 +91,7 @@ class StorageClassStrategy(Strategy):
         ]
         return errors + self.immutable(new, old, "volumeBindingMode")
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.StorageClass, old: v1.StorageClass | None = None) -> list[str]:
         return [
             f"allowedTopologies[{i}].matchLabelExpressions[{j}].key: {DEPRECATIONS[expression['key']]}"
             for i, term in enumerate(obj.get("allowedTopologies") or ())
@@ -92,7 +100,7 @@ class StorageClassStrategy(Strategy):
         ]
 
 
-class VolumeAttributesClassStrategy(Strategy):
+class VolumeAttributesClassStrategy(Strategy[v1.VolumeAttributesClass]):
     table = Table(
         Field("driverName", need=True, form=_provisioner_problems),
         Field("parameters", need="must contain at least one key/value pair", rule=validate_parameters),
@@ -103,12 +111,12 @@ class VolumeAttributesClassStrategy(Strategy):
         AGE,
     )
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.VolumeAttributesClass, old: v1.VolumeAttributesClass) -> list[FieldError]:
         changed = (f for f in ("driverName", "parameters") if self.differs(new.get(f), old.get(f), f))
         return [forbidden_field(field, f"updates to {field} are forbidden.") for field in changed]
 
 
-class VolumeAttachmentStrategy(Strategy):
+class VolumeAttachmentStrategy(Strategy[v1.VolumeAttachment]):
     allow_unconditional_update = False
     has_status = True
     columns = (
@@ -120,41 +128,41 @@ class VolumeAttachmentStrategy(Strategy):
         AGE,
     )
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.VolumeAttachment) -> None:
         obj["status"] = {"attached": False}
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.VolumeAttachment, old: v1.VolumeAttachment) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"])
 
-    def validate(self, obj: Object) -> list[FieldError]:
+    def validate(self, obj: v1.VolumeAttachment) -> list[FieldError]:
         errors = super().validate(obj) + validate_new_attachment(obj)
         source = (obj.get("spec") or {}).get("source") or {}
         if source.keys() == {"inlineVolumeSpec"}:
             errors += validate_inline_volume(source["inlineVolumeSpec"], "spec.source.inlineVolumeSpec")
         return errors
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.VolumeAttachment) -> list[FieldError]:
         return validate_attachment(obj)
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.VolumeAttachment, old: v1.VolumeAttachment) -> list[FieldError]:
         return self.immutable(new, old, "spec")
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.VolumeAttachment, old: v1.VolumeAttachment) -> list[FieldError]:
         return validate_attachment(new)
 
 
-def _audiences_cell(tokens: Sequence[Object]) -> str:
+def _audiences_cell(tokens: Sequence[v1.CSITokenRequest]) -> str:
     return ",".join(t.get("audience", "") for t in tokens) or "<unset>"
 
 
-class CSIDriverStrategy(Strategy):
+class CSIDriverStrategy(Strategy[v1.CSIDriver]):
     allow_unconditional_update = False
     columns = (
         NAME,
         Column(
             "AttachRequired",
-            at("spec", {}, lambda spec: spec.get("attachRequired", True)),
+            at("spec", {}, _attach_required_cell),
             "boolean",
             description="Whether volumes are attached before mounting.",
         ),
@@ -189,30 +197,27 @@ class CSIDriverStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.CSIDriver) -> None:
         spec = obj.setdefault("spec", {})
         spec.setdefault("attachRequired", True)
-        for field in (
-            "podInfoOnMount",
-            "storageCapacity",
-            "requiresRepublish",
-            "seLinuxMount",
-            "preventPodSchedulingIfMissing",
-        ):
-            spec.setdefault(field, False)
+        spec.setdefault("podInfoOnMount", False)
+        spec.setdefault("storageCapacity", False)
+        spec.setdefault("requiresRepublish", False)
+        spec.setdefault("seLinuxMount", False)
+        spec.setdefault("preventPodSchedulingIfMissing", False)
         if not spec.get("volumeLifecycleModes"):
             spec["volumeLifecycleModes"] = ["Persistent"]
         spec.setdefault("fsGroupPolicy", "ReadWriteOnceWithFSType")
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.CSIDriver, old: v1.CSIDriver) -> None:
         """Increment the generation when the spec changes. As upstream, a new CSIDriver has none."""
         if self.differs(new["spec"], old["spec"], "spec"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.CSIDriver) -> list[FieldError]:
         return validate_driver(obj["spec"], "spec")
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.CSIDriver, old: v1.CSIDriver | None = None) -> list[str]:
         tokens = obj["spec"].get("tokenRequests")
         is_unchanged = old is not None and old["spec"].get("tokenRequests") == tokens
         if not tokens or is_unchanged or "serviceAccountTokenInSecrets" in obj["spec"]:
@@ -222,11 +227,11 @@ class CSIDriverStrategy(Strategy):
             "possible logging of tokens in volume attributes"
         ]
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.CSIDriver, old: v1.CSIDriver) -> list[FieldError]:
         return validate_driver_update(new["spec"], old["spec"], "spec")
 
 
-class CSINodeStrategy(Strategy):
+class CSINodeStrategy(Strategy[v1.CSINode]):
     allow_unconditional_update = False
     columns = (
         NAME,
@@ -234,16 +239,16 @@ class CSINodeStrategy(Strategy):
         AGE,
     )
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.CSINode) -> list[FieldError]:
         return validate_csi_node((obj.get("spec") or {}).get("drivers") or [], "spec.drivers")
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.CSINode, old: v1.CSINode) -> list[FieldError]:
         drivers = (new.get("spec") or {}).get("drivers") or []
         old_drivers = (old.get("spec") or {}).get("drivers") or []
         return validate_csi_node_update(drivers, old_drivers, "spec.drivers")
 
 
-class StorageCapacityStrategy(Strategy):
+class StorageCapacityStrategy(Strategy[v1.CSIStorageCapacity]):
     allow_unconditional_update = False
     columns = (
         NAME,
@@ -251,8 +256,8 @@ class StorageCapacityStrategy(Strategy):
         Column("Capacity", at("capacity"), description="The free capacity."),
     )
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.CSIStorageCapacity) -> list[FieldError]:
         return validate_capacity(obj)
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.CSIStorageCapacity, old: v1.CSIStorageCapacity) -> list[FieldError]:
         return validate_capacity_update(new, old)

@@ -4,8 +4,8 @@ storage form.
 
 from minik8s.api.validation.conditions import validate_conditions
 from minik8s.api.validation.objectmeta import IMMUTABLE, NON_NEGATIVE, keep_for_status
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.strategy import Strategy
 
 _EXCLUSIVE_CONDITIONS = (
@@ -17,34 +17,37 @@ _EXCLUSIVE_CONDITIONS = (
 _FINAL = {"Succeeded": "Success", "Failed": "Failed"}
 
 
-def _resource(obj: Object) -> Object:
+def _resource(obj: v1.StorageVersionMigration) -> v1.GroupResource:
     return (obj.get("spec") or {}).get("resource") or {}
 
 
-def _true_conditions(obj: Object) -> set[str]:
+def _true_conditions(obj: v1.StorageVersionMigration) -> set[str]:
     conditions = (obj.get("status") or {}).get("conditions") or ()
     return {c.get("type", "") for c in conditions if c.get("status") == "True"}
 
 
-class StorageVersionMigrationStrategy(Strategy):
+class StorageVersionMigrationStrategy(Strategy[v1.StorageVersionMigration]):
     allow_unconditional_update = False
     has_status = True
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.StorageVersionMigration, old: v1.StorageVersionMigration) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"])
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.StorageVersionMigration) -> list[FieldError]:
         resource_name = _resource(obj).get("resource")
         return [] if resource_name else [required("spec.resource.resource", "resource is required")]
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.StorageVersionMigration, old: v1.StorageVersionMigration) -> list[FieldError]:
         resource = _resource(new)
         old_resource = _resource(old)
-        changed = (name for name in ("group", "resource") if resource.get(name, "") != old_resource.get(name, ""))
-        return [invalid_value(name, resource.get(name, ""), IMMUTABLE) for name in changed]
+        return [
+            invalid_value(name, resource.get(name, ""), IMMUTABLE)
+            for name in ("group", "resource")
+            if resource.get(name, "") != old_resource.get(name, "")
+        ]
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.StorageVersionMigration, old: v1.StorageVersionMigration) -> list[FieldError]:
         """Validate a status update. The resource version is set once, and a final condition stays true."""
         status = new.get("status") or {}
         old_version = (old.get("status") or {}).get("resourceVersion")

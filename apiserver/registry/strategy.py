@@ -11,14 +11,14 @@ nothing. A create runs ``default``, admission and ``before_create``; an update r
 """
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Generic, cast
 
 from minik8s.api.validation import address_rules, objectmeta
 from minik8s.api.validation.rules import Table
-from minik8s.apimachinery import duration, errors, meta, names
+from minik8s.apimachinery import duration, errors, meta, names, v1
 from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.errors import FieldError, StatusError
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ObjectT, ReadOnlyObject
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import schema_for, schema_of_kind
 from minik8s.apimachinery.schema.decoding import empty
@@ -28,7 +28,7 @@ from minik8s.apiserver.registry.scale import Scaling
 from minik8s.util.formats import jsonvalue
 
 
-def age(obj: Object, now: float) -> str:
+def age(obj: ReadOnlyObject, now: float) -> str:
     return duration.age(obj["metadata"].get("creationTimestamp"), now)
 
 
@@ -51,8 +51,12 @@ _REVALIDATED = frozenset({
 })  # fmt: skip
 
 
-class Strategy:
-    """The defaulting, validation and printing of one kind. ``STRATEGIES`` holds an instance for each resource."""
+class Strategy(Generic[ObjectT]):
+    """The defaulting, validation and printing of one kind. ``STRATEGIES`` holds an instance for each resource.
+
+    A built-in kind derives from ``Strategy[v1.Pod]`` or the like, so that mypy checks its fields. The handlers serve
+    every kind, and see a plain ``Strategy``.
+    """
 
     columns: tuple[Column, ...] = (NAME, AGE)
     allow_create_on_update = False
@@ -87,27 +91,27 @@ class Strategy:
 
     # --- defaults and preparation ---
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: ObjectT) -> None:
         """Set the defaults of omitted fields, as upstream's decoder does on every read and write."""
 
-    def keep_stored_defaults(self, new: Object, old: Object) -> None:
+    def keep_stored_defaults(self, new: ObjectT, old: ObjectT) -> None:
         """Before an update is defaulted, keep what an earlier release made of the same manifest, where this one would
         choose another default or refuse it. See :mod:`apiserver.migrations`.
         """
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: ObjectT) -> None:
         if self.has_status:
-            obj["status"] = self.empty_status()
+            meta.untyped(obj)["status"] = self.empty_status()
         if self.has_generation:
             obj["metadata"]["generation"] = 1
 
-    def empty_status(self) -> Object:
+    def empty_status(self) -> ReadOnlyObject:
         """Return the initial status of a new object, including the fields that are serialised even when empty."""
         return empty(schema_for(self.resource).fields["status"])
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: ObjectT, old: ObjectT) -> None:
         if self.has_status:
-            _restore_field(new, old, "status")
+            meta.copy_fields(new, old, "status")
         if self.has_generation and self.differs(new.get("spec"), old.get("spec"), "spec"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
@@ -119,63 +123,63 @@ class Strategy:
         schema = schema_of_kind(group, version, self.resource.kind)
         return schema is None or not semantic_equal(new, old, schema.name, path)
 
-    def immutable(self, new: Object, old: Object, *paths: str) -> list[FieldError]:
+    def immutable(self, new: ObjectT, old: ObjectT, *fields: str) -> list[FieldError]:
         """Return a "field is immutable" error for each dotted path at which two objects differ in meaning."""
         return [
             errors.invalid_value(path, _value_at(new, path), objectmeta.IMMUTABLE)
-            for path in paths
+            for path in fields
             if self.differs(_value_at(new, path), _value_at(old, path), path)
         ]
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: ObjectT, old: ObjectT) -> None:
         """Reset the spec to the stored one, so that a status update changes only status and metadata. Some kinds also
         reset labels.
         """
-        _restore_field(new, old, "spec")
+        meta.copy_fields(new, old, "spec")
 
     # --- rules ---
 
-    def validate(self, obj: Object) -> list[FieldError]:
+    def validate(self, obj: ObjectT) -> list[FieldError]:
         """Return the validation errors of a new object, including its metadata."""
         return objectmeta.validate(obj["metadata"], self.resource.namespaced, self.validate_name) + self.rules(obj)
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: ObjectT, old: ObjectT) -> list[FieldError]:
         """Return the validation errors of an update: those of the metadata, ``rules`` and ``update_rules``."""
         field_errors = objectmeta.validate_update(new["metadata"], old["metadata"])
         return field_errors + self.rules(new) + self.update_rules(new, old)
 
-    def validate_status_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_status_update(self, new: ObjectT, old: ObjectT) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.status_rules(new, old)
 
     table = Table()
     """The declarative part of the kind's validation."""
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: ObjectT) -> list[FieldError]:
         """Return the kind-specific validation errors for everything outside the metadata."""
         return self.table(obj)
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: ObjectT, old: ObjectT) -> list[FieldError]:
         """Return errors for changes that the kind forbids, such as those of immutable fields."""
         return []
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: ObjectT, old: ObjectT) -> list[FieldError]:
         return []
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: ObjectT, old: ObjectT | None = None) -> list[str]:
         """Return the messages to send as ``Warning`` headers for an accepted object."""
         return []
 
-    def status_warnings(self, obj: Object) -> list[str]:
+    def status_warnings(self, obj: ObjectT) -> list[str]:
         """Return the warnings for an accepted update of ``/status``."""
         return []
 
-    def preparation_warnings(self, obj: Object) -> list[str]:
+    def preparation_warnings(self, obj: ObjectT) -> list[str]:
         """Return the warnings for a new object that cannot be told any more after ``prepare_for_create``."""
         return []
 
     # --- the write path ---
 
-    def before_create(self, obj: Object, now: str | None = None) -> None:
+    def before_create(self, obj: ObjectT, now: str | None = None) -> None:
         """Set the server-managed metadata of a new object and validate it, raising StatusError. Upstream:
         ``rest.BeforeCreate``.
         """
@@ -189,7 +193,7 @@ class Strategy:
         self.prepare_for_create(obj)
         self._raise_if_invalid(obj, self.validate(obj))
 
-    def before_update(self, new: Object, old: Object) -> None:
+    def before_update(self, new: ObjectT, old: ObjectT) -> None:
         """Restore the server-managed fields of an updated object and validate it, raising StatusError. Upstream:
         ``rest.BeforeUpdate``.
         """
@@ -200,24 +204,24 @@ class Strategy:
             field_errors = self._without_stored_errors(field_errors, new, old)
         self._raise_if_invalid(new, field_errors)
 
-    def _without_stored_errors(self, field_errors: list[FieldError], new: Object, old: Object) -> list[FieldError]:
+    def _without_stored_errors(self, field_errors: list[FieldError], new: ObjectT, old: ObjectT) -> list[FieldError]:
         """Return the errors of an update, without those of values that were stored before a rule became strict."""
         field_errors = address_rules.without_existing_errors(field_errors, lambda: self.rules(old))
         if not field_errors or self.resource.group not in GROUPS_WITH_STRICTER_RULES:
             return field_errors
         # Some rules spare an object with a controller, which must still be able to release it.
-        old = {**old, "metadata": {**old["metadata"], "ownerReferences": meta.owner_references(new)}}
+        old = cast(ObjectT, {**old, "metadata": {**old["metadata"], "ownerReferences": meta.owner_references(new)}})
         stored = {(error.field, error.body) for error in self.rules(old)}
         stored_fields = {field for field, _ in stored}
         return [e for e in field_errors if e.field not in stored_fields or (e.field, e.body) not in stored]
 
-    def _prefix_errors(self, new: Object, old: Object) -> list[FieldError]:
+    def _prefix_errors(self, new: v1.ObjectMeta, old: v1.ObjectMeta) -> list[FieldError]:
         prefix = new.get("generateName")
         if not prefix or prefix == old.get("generateName") or self.resource.group_resource not in _REVALIDATED:
             return []
         return [errors.invalid_value("metadata.generateName", prefix, p) for p in self.validate_name(prefix, True)]
 
-    def before_status_update(self, new: Object, old: Object) -> None:
+    def before_status_update(self, new: ObjectT, old: ObjectT) -> None:
         self._carry_over(new, old)
         self.prepare_for_status_update(new, old)
         field_errors = self.validate_status_update(new, old)
@@ -227,31 +231,32 @@ class Strategy:
             field_errors = address_rules.without_existing_errors(field_errors, lambda: self.status_rules(old, old))
         self._raise_if_invalid(new, field_errors)
 
-    def _carry_over(self, new: Object, old: Object) -> None:
+    def _carry_over(self, new: ObjectT, old: ObjectT) -> None:
         objectmeta.carry_over(new["metadata"], old["metadata"])
         if self.allow_unconditional_update and not new["metadata"].get("resourceVersion"):
             new["metadata"]["resourceVersion"] = old["metadata"].get("resourceVersion", "")
 
-    def _raise_if_invalid(self, obj: Object, field_errors: list[FieldError]) -> None:
-        if self._finalizers_have_domains and "finalizers" in obj["metadata"]:
-            field_errors = objectmeta.validate_finalizer_domains(obj["metadata"]) + field_errors
+    def _raise_if_invalid(self, obj: ObjectT, field_errors: list[FieldError]) -> None:
+        metadata: v1.ObjectMeta = obj["metadata"]
+        if self._finalizers_have_domains and "finalizers" in metadata:
+            field_errors = objectmeta.validate_finalizer_domains(metadata) + field_errors
         if field_errors:
             raise errors.invalid(self.resource, obj["metadata"].get("name") or "", field_errors)
 
     # --- reading ---
 
-    def cells(self, obj: Object, now: float) -> list[Any]:
+    def cells(self, obj: ObjectT, now: float) -> list[Any]:
         """Return an object's table cells, one for each of ``columns``. ``now`` is in seconds since the epoch."""
         return [column.cell(obj, now) for column in self.columns]
 
-    def row_conditions(self, obj: Object) -> Sequence[Object]:
+    def row_conditions(self, obj: ObjectT) -> Sequence[ReadOnlyObject]:
         """Return the conditions of an object's Table row; upstream uses them to mark completed pods."""
         return ()
 
     selectable: tuple[str, ...] = ()
     """Field labels beyond ``metadata.name`` and ``metadata.namespace`` that a field selector may name."""
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: ObjectT) -> dict[str, str]:
         """Return the field labels and values of an object that a ``fieldSelector`` is matched against."""
         fields = {"metadata.name": obj["metadata"].get("name", "")}
         if self.resource.namespaced:
@@ -285,24 +290,16 @@ class Strategy:
 
     # --- deletion ---
 
-    def before_delete(self, obj: Object) -> None:
+    def before_delete(self, obj: ObjectT) -> None:
         """Modify an object when its deletion is requested, for example by adding a cleanup finalizer."""
 
-    def grace_period(self, obj: Object, requested: int | None) -> int | None:
+    def grace_period(self, obj: ObjectT, requested: int | None) -> int | None:
         """Return the seconds between a delete request and the removal, or None if the kind is deleted immediately."""
         return None
 
 
-def _value_at(obj: Object, path: str) -> Any:
+def _value_at(obj: ReadOnlyObject, path: str) -> Any:
     value: Any = obj
     for name in path.split("."):
         value = (value or {}).get(name)
     return value
-
-
-def _restore_field(new: Object, old: Object, field: str) -> None:
-    """Reset a top-level field of ``new`` to its stored value."""
-    if field in old:
-        new[field] = old[field]
-    else:
-        new.pop(field, None)

@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from minik8s.api.validation.objectmeta import IMMUTABLE
 from minik8s.api.validation.pod_rules import validate_template
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.errors import (
     FieldError,
@@ -12,9 +13,11 @@ from minik8s.apimachinery.errors import (
     not_supported,
     required,
 )
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import SelectorError, from_label_selector, validate_label_selector
 from minik8s.apimachinery.table import Cell, Column, at
+
+type _Workload = v1.Deployment | v1.ReplicaSet | v1.DaemonSet
+type _WorkloadSpec = v1.DeploymentSpec | v1.ReplicaSetSpec | v1.StatefulSetSpec | v1.DaemonSetSpec
 
 
 def each_container(field: str, template: str = "spec.template") -> Cell:
@@ -31,7 +34,7 @@ MISMATCH = "`selector` does not match template `labels`"
 _INVALID_SELECTOR = {"deployment": "invalid label selector", "statefulset": ""}
 
 
-def selector_cell(selector: Object | None) -> str:
+def selector_cell(selector: v1.LabelSelector | None) -> str:
     """Format a label selector on one line. A missing selector prints upstream's placeholder."""
     if selector is None or not selector.get("matchExpressions"):
         return labels_cell((selector or {}).get("matchLabels"))
@@ -48,7 +51,7 @@ def labels_cell(labels: dict[str, str] | None) -> str:
 SELECTOR = Column("Selector", at("spec.selector", None, selector_cell), description=SELECTOR_DESCRIPTION, priority=1)
 
 
-def validate_selector(spec: Object, path: str, *, what: str) -> list[FieldError]:
+def validate_selector(spec: _WorkloadSpec, path: str, *, what: str) -> list[FieldError]:
     """Validate that a workload's selector is present, non-empty and well-formed. ``what`` names the kind in errors."""
     selector = spec.get("selector")
     if selector is None:
@@ -62,7 +65,10 @@ def validate_selector(spec: Object, path: str, *, what: str) -> list[FieldError]
 
 
 def validate_workload_template(
-    spec: Object, path: str, kind: str, validate: Callable[[Object, str], list[FieldError]] = validate_template
+    spec: _WorkloadSpec,
+    path: str,
+    kind: str,
+    validate: Callable[[v1.PodTemplateSpec, str], list[FieldError]] = validate_template,
 ) -> list[FieldError]:
     """Validate a workload's pod template, that the selector matches its labels, and that it suits long-running pods."""
     template = spec.get("template") or {}
@@ -75,7 +81,7 @@ def validate_workload_template(
     return errors + validate_long_running(template, f"{path}.template.spec", kind)
 
 
-def selects(selector: Object | None, labels: dict[str, str]) -> bool:
+def selects(selector: v1.LabelSelector | None, labels: dict[str, str]) -> bool:
     """Return whether a workload's selector matches the labels. A missing selector gives False. A malformed one gives
     True, because ``validate_selector`` already reports it.
     """
@@ -88,7 +94,7 @@ def selector_mismatch_error(labels: dict[str, str], path: str) -> FieldError:
     return invalid_value(path, labels or None, MISMATCH)
 
 
-def validate_long_running(template: Object, path: str, kind: str) -> list[FieldError]:
+def validate_long_running(template: v1.PodTemplateSpec, path: str, kind: str) -> list[FieldError]:
     """Validate that the pods of a long-running workload always restart and have no deadline."""
     errors = validate_restart_policy(template, f"{path}.restartPolicy", ("Always",))
     if "activeDeadlineSeconds" in (template.get("spec") or {}):
@@ -97,12 +103,12 @@ def validate_long_running(template: Object, path: str, kind: str) -> list[FieldE
     return errors
 
 
-def validate_restart_policy(template: Object, path: str, allowed: tuple[str, ...]) -> list[FieldError]:
+def validate_restart_policy(template: v1.PodTemplateSpec, path: str, allowed: tuple[str, ...]) -> list[FieldError]:
     policy = (template.get("spec") or {}).get("restartPolicy", "")
     return [] if policy in allowed else [not_supported(path, policy, allowed)]
 
 
-def validate_selector_unchanged(new: Object, old: Object) -> list[FieldError]:
+def validate_selector_unchanged(new: _Workload, old: _Workload) -> list[FieldError]:
     selector_value = (new.get("spec") or {}).get("selector")
     old_value = (old.get("spec") or {}).get("selector")
     is_same = semantic_equal(selector_value, old_value, "apps.v1.Deployment", "spec.selector")

@@ -5,9 +5,8 @@ Remove a kind from ``TABLE`` when a component starts to act on it.
 """
 
 from collections.abc import Callable, Sized
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.strategy import Strategy
 
 
@@ -46,7 +45,7 @@ NETWORK_POLICIES = Row(
 )
 
 
-def warnings(row: Row, strategy: Strategy, evidence: Sized) -> Callable[[Object], list[str]]:
+def warnings(row: Row, strategy: Strategy, evidence: Sized) -> Callable[[Any], list[str]]:
     """Return a function that gives the warnings for a new object: those of its ``strategy``, plus ``row.text`` as long
     as ``evidence`` is empty. ``evidence`` is the watch cache of the resource ``row.unless``.
     """

@@ -9,12 +9,12 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any, NamedTuple
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import Schema, schema_for
 
 
-def _is_set(value: Any, parent: Object) -> bool:
+def _is_set(value: Any, parent: ReadOnlyObject) -> bool:
     """Return whether a field counts as set. Helm charts write ``{}`` and ``false`` for features that are off."""
     return bool(value)
 
@@ -31,7 +31,7 @@ class Row(NamedTuple):
     types: str
     fields: str
     effect: str
-    when: Callable[[Any, Object], bool] = _is_set
+    when: Callable[[Any, ReadOnlyObject], bool] = _is_set
 
 
 _IN_TREE_VOLUMES = (
@@ -111,7 +111,9 @@ TABLE = (
 _Paths = dict[str, tuple[Row | None, "_Paths"]]
 
 
-def warnings(resource: Resource, obj: Object, old: Object | None = None, *, status: bool = False) -> list[str]:
+def warnings(
+    resource: Resource, obj: ReadOnlyObject, old: ReadOnlyObject | None = None, *, status: bool = False
+) -> list[str]:
     """Return a warning for each unsupported field that a validated object sets; with ``old``, only for those that
     changed.
 
@@ -133,7 +135,7 @@ def warnings(resource: Resource, obj: Object, old: Object | None = None, *, stat
 _GROUPS = frozenset({"", "apps", "autoscaling", "batch", "discovery.k8s.io", "storage.k8s.io"})
 
 
-def _find_uses(obj: Object, paths: _Paths) -> list[tuple[str, Any, Row]]:
+def _find_uses(obj: ReadOnlyObject, paths: _Paths) -> list[tuple[str, Any, Row]]:
     """Return the path, value and table row of each unsupported field that an object sets."""
     uses: list[tuple[str, Any, Row]] = []
     for name, value in obj.items():

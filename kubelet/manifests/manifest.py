@@ -82,18 +82,18 @@ def _static_pod(value: Object, source: str, location: str, node: str, now: str) 
         },
         "spec": {**spec, "nodeName": node},
     }
-    default_pod(pod)
+    default_pod(cast(v1.Pod, pod))
     default_pod_level_resources(pod["spec"])
     tolerations = pod["spec"].get("tolerations") or []
     if source == "file" and _TOLERATE_NO_EXECUTE not in tolerations:
         pod["spec"]["tolerations"] = [*tolerations, _TOLERATE_NO_EXECUTE]
-    _validate(pod)
+    _validate(cast(v1.Pod, pod))
     scheduled = {"type": "PodScheduled", "status": "True", "lastProbeTime": None, "lastTransitionTime": now}
     pod["status"] = {"phase": "Pending", "qosClass": qos_class(pod["spec"]), "conditions": [scheduled]}
     return cast(v1.Pod, pod)  # it has been validated
 
 
-def _validate(pod: Object) -> None:
+def _validate(pod: v1.Pod) -> None:
     if resource := referenced_resource(pod["spec"]):
         raise ManifestError(f"static pods may not reference {resource}")
     errors = objectmeta.validate(pod["metadata"], True, lambda name, _: names.dns1123_subdomain(name))

@@ -6,17 +6,17 @@ and controllers that compare templates start a rollout.
 
 import re
 from collections.abc import Iterator
+from typing import Final
 
 from minik8s.api import podresources
-from minik8s.apimachinery import errors, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import errors, quantity, v1
 from minik8s.util.preemption import checkpoint
 
 _FILE_MODE = 0o644
 _TOKEN_SECONDS = 3607  # an hour; upstream recognises its injected tokens by the odd remainder
 #: With their defaults, more do not fit into the store, and validating them would hold up the API server.
 _MAX_CONTAINERS = 50_000
-_CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")
+_CONTAINER_LISTS: Final = ("initContainers", "containers", "ephemeralContainers")
 _HOST_LABEL = r"[a-zA-Z0-9]+(?:-+[a-zA-Z0-9]+)*"
 _PATH_SEGMENT = r"[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*"
 #: A well-formed image reference whose tag is ``latest``, or that has neither a tag nor a digest.
@@ -27,24 +27,24 @@ _LATEST_IMAGE = re.compile(
 )
 
 
-def containers_of(spec: Object) -> Iterator[Object]:
+def containers_of(spec: v1.PodSpec) -> Iterator[v1.Container]:
     """Yield the init, regular and ephemeral containers of a pod spec."""
     for field in _CONTAINER_LISTS:
         yield from spec.get(field) or ()
 
 
-def default_template(template: Object) -> None:
+def default_template(template: v1.PodTemplateSpec) -> None:
     """Set the defaults of a workload's ``PodTemplateSpec``."""
     default_pod_spec(template.setdefault("spec", {}))
     drop_empty_overhead(template["spec"])
 
 
-def drop_empty_overhead(spec: Object) -> None:
+def drop_empty_overhead(spec: v1.PodSpec) -> None:
     if spec.get("overhead") == {}:
         del spec["overhead"]
 
 
-def default_pod(pod: Object) -> None:
+def default_pod(pod: v1.Pod) -> None:
     """Set the defaults of a Pod, including those that templates omit because adding them would trigger rollouts."""
     spec = pod.setdefault("spec", {})
     default_pod_spec(spec)
@@ -62,7 +62,7 @@ def default_pod(pod: Object) -> None:
         spec["terminationGracePeriodSeconds"] = 1
 
 
-def default_pod_level_resources(spec: Object) -> None:
+def default_pod_level_resources(spec: v1.PodSpec) -> None:
     """Complete a new pod's ``spec.resources`` from its containers. Call after admission, which may add containers.
 
     A request defaults to the containers' sum, else to the limit. A limit defaults to the containers' sum if each has
@@ -91,7 +91,7 @@ def default_pod_level_resources(spec: Object) -> None:
         pod_level["limits"] = limits
 
 
-def default_pod_spec(spec: Object) -> None:
+def default_pod_spec(spec: v1.PodSpec) -> None:
     spec.setdefault("dnsPolicy", "ClusterFirst")
     spec.setdefault("restartPolicy", "Always")
     spec.setdefault("securityContext", {})
@@ -115,7 +115,7 @@ def default_pod_spec(spec: Object) -> None:
             round_resources(amounts)
 
 
-def _default_container(container: Object) -> None:
+def _default_container(container: v1.Container) -> None:
     checkpoint()
     if not container.get("imagePullPolicy"):
         container["imagePullPolicy"] = _pull_policy(container.get("image", ""))
@@ -124,9 +124,9 @@ def _default_container(container: Object) -> None:
     for port in container.get("ports") or ():
         port.setdefault("protocol", "TCP")
     for variable in container.get("env") or ():
-        field = (variable.get("valueFrom") or {}).get("fieldRef")
-        if field is not None:
-            field.setdefault("apiVersion", "v1")
+        reference = (variable.get("valueFrom") or {}).get("fieldRef")
+        if reference is not None:
+            reference.setdefault("apiVersion", "v1")
     for name in ("livenessProbe", "readinessProbe", "startupProbe"):
         if name in container:
             _default_probe(container[name])
@@ -139,21 +139,18 @@ def _default_container(container: Object) -> None:
             round_resources(amounts)
 
 
-def _default_probe(probe: Object) -> None:
-    for field, value in (
-        ("timeoutSeconds", 1),
-        ("periodSeconds", 10),
-        ("successThreshold", 1),
-        ("failureThreshold", 3),
-    ):
-        probe.setdefault(field, value)
+def _default_probe(probe: v1.Probe) -> None:
+    probe.setdefault("timeoutSeconds", 1)
+    probe.setdefault("periodSeconds", 10)
+    probe.setdefault("successThreshold", 1)
+    probe.setdefault("failureThreshold", 3)
     if "httpGet" in probe:
         _default_http_get(probe["httpGet"])
     if "grpc" in probe:
         probe["grpc"].setdefault("service", "")
 
 
-def _default_http_get(action: Object) -> None:
+def _default_http_get(action: v1.HTTPGetAction) -> None:
     if not action.get("path"):
         action["path"] = "/"
     action.setdefault("scheme", "HTTP")
@@ -164,10 +161,10 @@ def _pull_policy(image: str) -> str:
     return "Always" if _LATEST_IMAGE.fullmatch(image) else "IfNotPresent"
 
 
-_SOURCES_WITH_FILE_MODE = ("secret", "configMap", "downwardAPI", "projected")
+_SOURCES_WITH_FILE_MODE: Final = ("secret", "configMap", "downwardAPI", "projected")
 
 
-def _default_volume(volume: Object) -> None:
+def _default_volume(volume: v1.Volume) -> None:
     if len(volume) == 1 and "name" in volume:
         volume["emptyDir"] = {}
     for source in _SOURCES_WITH_FILE_MODE:
@@ -189,29 +186,31 @@ def _default_volume(volume: Object) -> None:
         volume["image"]["pullPolicy"] = _pull_policy(volume["image"].get("reference", ""))
 
 
-def _default_downward_api(source: Object | None) -> None:
+def _default_downward_api(source: v1.DownwardAPIVolumeSource | v1.DownwardAPIProjection | None) -> None:
     for item in (source or {}).get("items") or ():
         if "fieldRef" in item:
             item["fieldRef"].setdefault("apiVersion", "v1")
 
 
-def default_network_volume(volume: Object) -> None:
+def default_network_volume(volume: v1.Volume | v1.PersistentVolumeSpec) -> None:
     """Set the defaults of the in-tree network volume sources, in a pod's volume or a PersistentVolume's spec."""
-    if "iscsi" in volume:
-        volume["iscsi"].setdefault("iscsiInterface", "default")
-    if "rbd" in volume:
-        for field, value in (("pool", "rbd"), ("user", "admin"), ("keyring", "/etc/ceph/keyring")):
-            volume["rbd"].setdefault(field, value)
-    if "azureDisk" in volume:
-        volume["azureDisk"].setdefault("readOnly", False)
-        for field, value in (("cachingMode", "ReadWrite"), ("fsType", "ext4"), ("kind", "Shared")):
-            volume["azureDisk"].setdefault(field, value)
-    if "scaleIO" in volume:
-        for field, value in (("storageMode", "ThinProvisioned"), ("fsType", "xfs")):
-            volume["scaleIO"].setdefault(field, value)
+    if (iscsi := volume.get("iscsi")) is not None:
+        iscsi.setdefault("iscsiInterface", "default")
+    if (rbd := volume.get("rbd")) is not None:
+        rbd.setdefault("pool", "rbd")
+        rbd.setdefault("user", "admin")
+        rbd.setdefault("keyring", "/etc/ceph/keyring")
+    if (disk := volume.get("azureDisk")) is not None:
+        disk.setdefault("readOnly", False)
+        disk.setdefault("cachingMode", "ReadWrite")
+        disk.setdefault("fsType", "ext4")
+        disk.setdefault("kind", "Shared")
+    if (scale_io := volume.get("scaleIO")) is not None:
+        scale_io.setdefault("storageMode", "ThinProvisioned")
+        scale_io.setdefault("fsType", "xfs")
 
 
-def round_resources(amounts: Object) -> None:
+def round_resources(amounts: dict[str, str]) -> None:
     """Round resource quantities up to milli precision, in place."""
     for name, amount in amounts.items():
         if isinstance(amount, str) and amount.endswith(("u", "n")):
@@ -219,9 +218,12 @@ def round_resources(amounts: Object) -> None:
             amounts[name] = str(quantity.Quantity(parsed.milli_value, -3, parsed.format))
 
 
-def token_projection() -> Object:
+def token_projection() -> v1.ProjectedVolumeSource:
     """Return the projected volume source that the ServiceAccount plugin adds to nearly every pod."""
-    namespace = {"path": "namespace", "fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.namespace"}}
+    namespace: v1.DownwardAPIVolumeFile = {
+        "path": "namespace",
+        "fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.namespace"},
+    }
     return {
         "defaultMode": _FILE_MODE,
         "sources": [

@@ -7,11 +7,12 @@ Resource names are those of ``ResourceQuota.spec.hard``: ``requests.cpu``, ``ser
 
 import time
 from collections.abc import Callable, Iterable
+from typing import Any, Generic
 
 from minik8s.api.pod import is_terminal
 from minik8s.api.podresources import Amounts, add, amounts, pod_limits, pod_requests
-from minik8s.apimachinery import meta, quantity
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, quantity, v1
+from minik8s.apimachinery.meta import ObjectT, ReadOnlyObject
 from minik8s.apimachinery.quantity import Quantity
 
 _ONE = Quantity(1)
@@ -20,7 +21,7 @@ _REQUESTS = "requests."
 _HUGE_PAGES = "hugepages-"
 
 
-class Evaluator:
+class Evaluator(Generic[ObjectT]):
     """The base quota evaluator, which charges one unit of ``count/<plural>.<group>`` for each object of a kind.
 
     ``alias`` is an older quota resource name that counts the same objects, such as ``secrets``.
@@ -43,18 +44,18 @@ class Evaluator:
     def tracks(self, name: str) -> bool:
         return name in self._names
 
-    def usage(self, obj: Object) -> Amounts:
+    def usage(self, obj: ObjectT) -> Amounts:
         return dict.fromkeys(self._names, _ONE)
 
-    def in_scope(self, selector: Object, obj: Object) -> bool:
+    def in_scope(self, selector: v1.ScopedResourceSelectorRequirement, obj: ObjectT) -> bool:
         """Report whether the object matches a quota scope selector. Most kinds match none."""
         return False
 
-    def changes_scope(self, old: Object, new: Object) -> bool:
+    def changes_scope(self, old: ObjectT, new: ObjectT) -> bool:
         """Report whether an update may move the object into or out of a quota's scope."""
         return False
 
-    def missing(self, required: Iterable[str], obj: Object) -> str:
+    def missing(self, required: Iterable[str], obj: ObjectT) -> str:
         """Check that an object specifies the resources in ``required``, the names that a quota limits, such as
         ``limits.cpu``. Return an error message if it does not, else "". Only pods have such a rule.
         """
@@ -67,13 +68,9 @@ _COMPUTE = ("cpu", "memory", "ephemeral-storage")
 _POD_NAMES = frozenset(("pods", *_COMPUTE, *(f"{p}.{name}" for p in ("requests", "limits") for name in _COMPUTE)))
 #: A quota on these resources requires every container to specify them. Upstream keeps this for compatibility.
 _REQUIRED_RESOURCES = frozenset(("cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"))
-_AFFINITY_LISTS = (
-    "requiredDuringSchedulingIgnoredDuringExecution",
-    "preferredDuringSchedulingIgnoredDuringExecution",
-)
 
 
-class PodEvaluator(Evaluator):
+class PodEvaluator(Evaluator[v1.Pod]):
     """Computes the quota usage of pods. ``clock`` returns Unix time, to stop charging pods past their grace period."""
 
     def __init__(self, clock: Callable[[], float] = time.time) -> None:
@@ -83,7 +80,7 @@ class PodEvaluator(Evaluator):
     def handles(self, operation: str, subresource: str) -> bool:
         return (operation, subresource) in (("CREATE", ""), ("UPDATE", "resize"))
 
-    def changes_scope(self, old: Object, new: Object) -> bool:
+    def changes_scope(self, old: v1.Pod, new: v1.Pod) -> bool:
         return _is_terminating(old) != _is_terminating(new)
 
     def tracks(self, name: str) -> bool:
@@ -91,13 +88,13 @@ class PodEvaluator(Evaluator):
             return True
         return name.startswith((_HUGE_PAGES, _REQUESTS + _HUGE_PAGES)) or _is_extended_in_quota(name)
 
-    def usage(self, obj: Object) -> Amounts:
+    def usage(self, obj: v1.Pod) -> Amounts:
         used = {self.count: _ONE}
         if self._is_charged(obj):
             add(used, _compute_usage(pod_requests(obj, resized=True), pod_limits(obj, resized=True)))
         return used
 
-    def _is_charged(self, pod: Object) -> bool:
+    def _is_charged(self, pod: v1.Pod) -> bool:
         """Report whether a pod's resources count against quota. They do not if it has succeeded or failed, or if its
         deletion is overdue by more than its grace period.
         """
@@ -109,7 +106,7 @@ class PodEvaluator(Evaluator):
             return True
         return self._clock() <= meta.parse_time(metadata["deletionTimestamp"]) + grace
 
-    def missing(self, required: Iterable[str], obj: Object) -> str:
+    def missing(self, required: Iterable[str], obj: v1.Pod) -> str:
         needed = _REQUIRED_RESOURCES.intersection(required)
         pod_level = obj["spec"].get("resources") or {}
         if not needed or pod_level.get("requests") or pod_level.get("limits"):
@@ -127,7 +124,7 @@ class PodEvaluator(Evaluator):
             f"{name} for: {','.join(sorted(containers_lacking[name]))}" for name in sorted(containers_lacking)
         )
 
-    def in_scope(self, selector: Object, obj: Object) -> bool:
+    def in_scope(self, selector: v1.ScopedResourceSelectorRequirement, obj: v1.Pod) -> bool:
         scope = selector.get("scopeName")
         spec = obj["spec"]
         if scope in ("Terminating", "NotTerminating"):
@@ -141,7 +138,7 @@ class PodEvaluator(Evaluator):
         return scope == "CrossNamespacePodAffinity" and _crosses_namespaces(spec.get("affinity") or {})
 
 
-def _is_terminating(pod: Object) -> bool:
+def _is_terminating(pod: v1.Pod) -> bool:
     return pod["spec"].get("activeDeadlineSeconds") is not None
 
 
@@ -176,7 +173,7 @@ def _is_extended_in_quota(name: str) -> bool:
     return not is_native(name) and name.startswith(_REQUESTS)
 
 
-def selects(selector: Object, present: list[str]) -> bool:
+def selects(selector: v1.ScopedResourceSelectorRequirement, present: list[str]) -> bool:
     """Report whether a quota scope selector (``Exists``, ``DoesNotExist``, ``In`` or ``NotIn``) matches ``present``, an
     object's values for that scope, such as its priority class name.
     """
@@ -191,20 +188,21 @@ def selects(selector: Object, present: list[str]) -> bool:
     return not present or any(value not in values for value in present)
 
 
-def _crosses_namespaces(affinity: Object) -> bool:
+def _crosses_namespaces(affinity: v1.Affinity) -> bool:
     for kind in ("podAffinity", "podAntiAffinity"):
-        for field in _AFFINITY_LISTS:
-            for item in (affinity.get(kind) or {}).get(field) or ():
-                term = item.get("podAffinityTerm", item)
-                if term.get("namespaces") or term.get("namespaceSelector") is not None:
-                    return True
+        rules = affinity.get(kind) or {}
+        terms = list(rules.get("requiredDuringSchedulingIgnoredDuringExecution") or ())
+        for weighted in rules.get("preferredDuringSchedulingIgnoredDuringExecution") or ():
+            terms.append(weighted.get("podAffinityTerm") or {})
+        if any(term.get("namespaces") or term.get("namespaceSelector") is not None for term in terms):
+            return True
     return False
 
 
 # --- services and claims ----------------------------------------------------------------------------------------
 
 
-class ServiceEvaluator(Evaluator):
+class ServiceEvaluator(Evaluator[v1.Service]):
     """Computes the quota usage of Services: their count, node ports and load balancers."""
 
     def __init__(self) -> None:
@@ -216,7 +214,7 @@ class ServiceEvaluator(Evaluator):
     def tracks(self, name: str) -> bool:
         return name in (self.count, "services", "services.nodeports", "services.loadbalancers")
 
-    def usage(self, obj: Object) -> Amounts:
+    def usage(self, obj: v1.Service) -> Amounts:
         spec = obj.get("spec") or {}
         ports = spec.get("ports") or []
         kind = spec.get("type")
@@ -236,7 +234,7 @@ _CLAIMS = "persistentvolumeclaims"
 _STORAGE = "requests.storage"
 
 
-class ClaimEvaluator(Evaluator):
+class ClaimEvaluator(Evaluator[v1.PersistentVolumeClaim]):
     """Computes the quota usage of PersistentVolumeClaims: count and storage, in total and per storage class."""
 
     def __init__(self) -> None:
@@ -250,7 +248,7 @@ class ClaimEvaluator(Evaluator):
             (_STORAGE_CLASS_INFIX + _CLAIMS, _STORAGE_CLASS_INFIX + _STORAGE)
         )
 
-    def usage(self, obj: Object) -> Amounts:
+    def usage(self, obj: v1.PersistentVolumeClaim) -> Amounts:
         used = super().usage(obj)
         storage = self._storage(obj)
         if storage is not None:
@@ -263,13 +261,13 @@ class ClaimEvaluator(Evaluator):
                 used[name + _STORAGE_CLASS_INFIX + _STORAGE] = storage
         return used
 
-    def in_scope(self, selector: Object, obj: Object) -> bool:
+    def in_scope(self, selector: v1.ScopedResourceSelectorRequirement, obj: v1.PersistentVolumeClaim) -> bool:
         return selector.get("scopeName") == "VolumeAttributesClass" and selects(selector, attributes_classes(obj))
 
-    def changes_scope(self, old: Object, new: Object) -> bool:
+    def changes_scope(self, old: v1.PersistentVolumeClaim, new: v1.PersistentVolumeClaim) -> bool:
         return attributes_classes(old) != attributes_classes(new)
 
-    def _storage(self, claim: Object) -> Quantity | None:
+    def _storage(self, claim: v1.PersistentVolumeClaim) -> Quantity | None:
         """Return the larger of the claim's requested and allocated storage, rounded up to bytes. They differ after a
         reverted expansion.
         """
@@ -282,11 +280,12 @@ class ClaimEvaluator(Evaluator):
         return larger if rounded == larger else rounded
 
 
-def attributes_classes(obj: Object) -> list[str]:
+def attributes_classes(obj: ReadOnlyObject) -> list[str]:
     """Return the VolumeAttributesClasses that a claim or a volume requests, has, or is changing to."""
-    status = obj.get("status") or {}
+    spec: v1.PersistentVolumeClaimSpec = obj["spec"]
+    status: v1.PersistentVolumeClaimStatus = obj["status"] if obj.get("status") else {}
     names = {
-        obj["spec"].get("volumeAttributesClassName"),
+        spec.get("volumeAttributesClassName"),
         status.get("currentVolumeAttributesClassName"),
         (status.get("modifyVolumeStatus") or {}).get("targetVolumeAttributesClassName"),
     }
@@ -300,7 +299,7 @@ DEVICES_OF_CLASS = ".deviceclass.resource.k8s.io/devices"
 _MAX_DEVICES = 32
 
 
-class ResourceClaimEvaluator(Evaluator):
+class ResourceClaimEvaluator(Evaluator[v1.ResourceClaim]):
     """Computes the quota usage of ResourceClaims: their count, and the devices that they request of each class."""
 
     def __init__(self) -> None:
@@ -309,14 +308,14 @@ class ResourceClaimEvaluator(Evaluator):
     def tracks(self, name: str) -> bool:
         return name == self.count or name.endswith(DEVICES_OF_CLASS)
 
-    def usage(self, obj: Object) -> Amounts:
+    def usage(self, obj: v1.ResourceClaim) -> Amounts:
         used = super().usage(obj)
         for request in ((obj.get("spec") or {}).get("devices") or {}).get("requests") or ():
             add(used, _most_devices(request.get("firstAvailable") or [request["exactly"]]))
         return used
 
 
-def _most_devices(alternatives: list[Object]) -> Amounts:
+def _most_devices(alternatives: Iterable[v1.ExactDeviceRequest | v1.DeviceSubRequest]) -> Amounts:
     """Return the most devices of each class that any alternative of one request can be allocated."""
     maxima: Amounts = {}
     for alternative in alternatives:
@@ -333,25 +332,32 @@ _ALIASES = ("configmaps", "resourcequotas", "replicationcontrollers", "secrets")
 IGNORED = frozenset((("", "events"), ("events.k8s.io", "events"), ("", "bindings")))
 
 
-def evaluators(clock: Callable[[], float] = time.time) -> dict[tuple[str, str], Evaluator]:
+def evaluators(clock: Callable[[], float] = time.time) -> dict[tuple[str, str], Evaluator[Any]]:
     """Return the specialized evaluators by (group, plural). Other kinds use ``Evaluator(group, plural)``."""
-    specialized: list[Evaluator] = [PodEvaluator(clock), ServiceEvaluator(), ClaimEvaluator(), ResourceClaimEvaluator()]
+    specialized: list[Evaluator[Any]] = [
+        PodEvaluator(clock),
+        ServiceEvaluator(),
+        ClaimEvaluator(),
+        ResourceClaimEvaluator(),
+    ]
     specialized += [Evaluator("", plural, plural) for plural in _ALIASES]
     return {(evaluator.group, evaluator.plural): evaluator for evaluator in specialized}
 
 
-def scope_selectors(quota: Object) -> list[Object]:
+def scope_selectors(quota: ReadOnlyObject) -> list[v1.ScopedResourceSelectorRequirement]:
     """Return a quota's ``scopes`` and ``scopeSelector`` as one list of selector expressions."""
-    spec = quota.get("spec") or {}
-    from_scopes = [{"scopeName": scope, "operator": "Exists"} for scope in spec.get("scopes") or ()]
+    spec: v1.ResourceQuotaSpec = quota["spec"] if quota.get("spec") else {}
+    from_scopes: list[v1.ScopedResourceSelectorRequirement] = [
+        {"scopeName": scope, "operator": "Exists"} for scope in spec.get("scopes") or ()
+    ]
     return from_scopes + ((spec.get("scopeSelector") or {}).get("matchExpressions") or [])
 
 
-def in_all_scopes(quota: Object, evaluator: Evaluator, obj: Object) -> bool:
+def in_all_scopes(quota: ReadOnlyObject, evaluator: Evaluator[ObjectT], obj: ObjectT) -> bool:
     return all(evaluator.in_scope(selector, obj) for selector in scope_selectors(quota))
 
 
-def total(quota: Object, evaluator: Evaluator, objects: Iterable[Object]) -> Amounts:
+def total(quota: ReadOnlyObject, evaluator: Evaluator[ObjectT], objects: Iterable[ObjectT]) -> Amounts:
     """Sum the usage of ``objects`` for each resource in ``spec.hard`` that the evaluator tracks, including zeros."""
     names = evaluator.matching((quota.get("spec") or {}).get("hard") or ())
     used = dict.fromkeys(names, _ZERO)

@@ -45,6 +45,26 @@ def pick(fields: ObjectT, *keys: str) -> ObjectT:
     return cast(ObjectT, {key: fields[key] for key in keys if key in fields})
 
 
+def omit(fields: ObjectT, *keys: str) -> ObjectT:
+    """Return a copy without these fields."""
+    return cast(ObjectT, {key: value for key, value in fields.items() if key not in keys})
+
+
+def copy_fields(target: ObjectT, source: ObjectT, *keys: str) -> None:
+    """Give these fields the values that they have in ``source``, and remove those that it lacks."""
+    fields = untyped(target)
+    for key in keys:
+        if key in source:
+            fields[key] = source[key]
+        else:
+            fields.pop(key, None)
+
+
+def untyped(fields: ReadOnlyObject) -> Object:
+    """Return the same dict, for code that changes any kind or computes its keys. mypy does not check those keys."""
+    return cast(Object, fields)
+
+
 # --- time -------------------------------------------------------------------------------------------------------
 
 

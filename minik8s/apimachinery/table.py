@@ -1,9 +1,9 @@
 """``meta.k8s.io/v1 Table``: server-side printing, so that every client shows the same columns."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-Cell = Callable[[dict[str, Any], float], Any]
+Cell = Callable[[Any, float], Any]
 """Computes a table cell from an object and the current Unix time."""
 
 
@@ -53,7 +53,7 @@ class Row(NamedTuple):
 
     cells: list[Any]
     object: dict[str, Any] | None = None
-    conditions: Sequence[dict[str, Any]] = ()
+    conditions: Sequence[Mapping[str, Any]] = ()
 
     def document(self) -> dict[str, Any]:
         document: dict[str, Any] = {"cells": self.cells}

@@ -11,6 +11,30 @@ class List[Item](TypedDict):
 class StatusWithConditions(TypedDict, total=False):
     conditions: list[Condition]
 
+class APIService(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: APIServiceSpec
+    status: APIServiceStatus
+
+class APIServiceReference(TypedDict, total=False):
+    name: str
+    namespace: str
+    port: int
+
+class APIServiceSpec(TypedDict, total=False):
+    caBundle: str
+    group: str
+    groupPriorityMinimum: int
+    insecureSkipTLSVerify: bool
+    service: APIServiceReference
+    version: str
+    versionPriority: int
+
+class APIServiceStatus(TypedDict, total=False):
+    conditions: list[Condition]
+
 class AWSElasticBlockStoreVolumeSource(TypedDict, total=False):
     fsType: str
     partition: int
@@ -25,13 +49,34 @@ class Affinity(TypedDict, total=False):
 class AggregationRule(TypedDict, total=False):
     clusterRoleSelectors: list[LabelSelector]
 
+class AllocatedDeviceStatus(TypedDict, total=False):
+    conditions: list[Condition]
+    data: Any
+    device: str
+    driver: str
+    networkData: NetworkDeviceData
+    pool: str
+    shareID: str
+
+class AllocationResult(TypedDict, total=False):
+    allocationTimestamp: str
+    devices: DeviceAllocationResult
+    nodeSelector: NodeSelector
+
 class AppArmorProfile(TypedDict, total=False):
     localhostProfile: str
     type: str
 
+class ApplyConfiguration(TypedDict, total=False):
+    expression: str
+
 class AttachedVolume(TypedDict, total=False):
     devicePath: str
     name: str
+
+class AuditAnnotation(TypedDict, total=False):
+    key: str
+    valueExpression: str
 
 class AzureDiskVolumeSource(TypedDict, total=False):
     cachingMode: str
@@ -41,10 +86,91 @@ class AzureDiskVolumeSource(TypedDict, total=False):
     kind: str
     readOnly: bool
 
+class AzureFilePersistentVolumeSource(TypedDict, total=False):
+    readOnly: bool
+    secretName: str
+    secretNamespace: str
+    shareName: str
+
 class AzureFileVolumeSource(TypedDict, total=False):
     readOnly: bool
     secretName: str
     shareName: str
+
+class Binding(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    target: ObjectReference
+
+class BoundObjectReference(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    name: str
+    uid: str
+
+class CELDeviceSelector(TypedDict, total=False):
+    expression: str
+
+class CSIDriver(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: CSIDriverSpec
+
+class CSIDriverSpec(TypedDict, total=False):
+    attachRequired: bool
+    fsGroupPolicy: str
+    nodeAllocatableUpdatePeriodSeconds: int
+    podInfoOnMount: bool
+    preventPodSchedulingIfMissing: bool
+    requiresRepublish: bool
+    seLinuxMount: bool
+    serviceAccountTokenInSecrets: bool
+    storageCapacity: bool
+    tokenRequests: list[CSITokenRequest]
+    volumeLifecycleModes: list[str]
+
+class CSINode(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: CSINodeSpec
+    status: dict[str, Any]
+
+class CSINodeDriver(TypedDict, total=False):
+    allocatable: VolumeNodeResources
+    name: str
+    nodeID: str
+    topologyKeys: list[str]
+
+class CSINodeSpec(TypedDict, total=False):
+    drivers: list[CSINodeDriver]
+
+class CSIPersistentVolumeSource(TypedDict, total=False):
+    controllerExpandSecretRef: SecretReference
+    controllerPublishSecretRef: SecretReference
+    driver: str
+    fsType: str
+    nodeExpandSecretRef: SecretReference
+    nodePublishSecretRef: SecretReference
+    nodeStageSecretRef: SecretReference
+    readOnly: bool
+    volumeAttributes: dict[str, str]
+    volumeHandle: str
+
+class CSIStorageCapacity(TypedDict, total=False):
+    apiVersion: str
+    capacity: str
+    kind: str
+    maximumVolumeSize: str
+    metadata: Required[ObjectMeta]
+    nodeTopology: LabelSelector
+    storageClassName: str
+
+class CSITokenRequest(TypedDict, total=False):
+    audience: str
+    expirationSeconds: int
 
 class CSIVolumeSource(TypedDict, total=False):
     driver: str
@@ -57,6 +183,27 @@ class Capabilities(TypedDict, total=False):
     add: list[str]
     drop: list[str]
 
+class CapacityRequestPolicy(TypedDict, total=False):
+    default: str
+    validRange: CapacityRequestPolicyRange
+    validValues: list[str]
+
+class CapacityRequestPolicyRange(TypedDict, total=False):
+    max: str
+    min: str
+    step: str
+
+class CapacityRequirements(TypedDict, total=False):
+    requests: dict[str, str]
+
+class CephFSPersistentVolumeSource(TypedDict, total=False):
+    monitors: list[str]
+    path: str
+    readOnly: bool
+    secretFile: str
+    secretRef: SecretReference
+    user: str
+
 class CephFSVolumeSource(TypedDict, total=False):
     monitors: list[str]
     path: str
@@ -64,6 +211,33 @@ class CephFSVolumeSource(TypedDict, total=False):
     secretFile: str
     secretRef: LocalObjectReference
     user: str
+
+class CertificateSigningRequest(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: CertificateSigningRequestSpec
+    status: CertificateSigningRequestStatus
+
+class CertificateSigningRequestSpec(TypedDict, total=False):
+    expirationSeconds: int
+    extra: dict[str, list[str]]
+    groups: list[str]
+    request: str
+    signerName: str
+    uid: str
+    usages: list[str]
+    username: str
+
+class CertificateSigningRequestStatus(TypedDict, total=False):
+    certificate: str
+    conditions: list[Condition]
+
+class CinderPersistentVolumeSource(TypedDict, total=False):
+    fsType: str
+    readOnly: bool
+    secretRef: SecretReference
+    volumeID: str
 
 class CinderVolumeSource(TypedDict, total=False):
     fsType: str
@@ -88,6 +262,12 @@ class ClusterRoleBinding(TypedDict, total=False):
     roleRef: RoleRef
     subjects: list[Subject]
 
+class ClusterTrustBundle(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: ClusterTrustBundleSpec
+
 class ClusterTrustBundleProjection(TypedDict, total=False):
     labelSelector: LabelSelector
     name: str
@@ -95,7 +275,18 @@ class ClusterTrustBundleProjection(TypedDict, total=False):
     path: str
     signerName: str
 
+class ClusterTrustBundleSpec(TypedDict, total=False):
+    signerName: str
+    trustBundle: str
+
+class ComponentStatus(TypedDict, total=False):
+    apiVersion: str
+    conditions: list[Condition]
+    kind: str
+    metadata: Required[ObjectMeta]
+
 class Condition(TypedDict, total=False):
+    error: str
     lastHeartbeatTime: str | None
     lastProbeTime: str | None
     lastTransitionTime: str | None
@@ -105,6 +296,14 @@ class Condition(TypedDict, total=False):
     reason: str
     status: str
     type: str
+
+class ConfigMap(TypedDict, total=False):
+    apiVersion: str
+    binaryData: dict[str, str]
+    data: dict[str, str]
+    immutable: bool
+    kind: str
+    metadata: Required[ObjectMeta]
 
 class ConfigMapEnvSource(TypedDict, total=False):
     name: str
@@ -181,6 +380,20 @@ class ContainerResizePolicy(TypedDict, total=False):
     resourceName: str
     restartPolicy: str
 
+class ContainerResourceClaim(TypedDict, total=False):
+    name: str
+    request: str
+
+class ContainerResourceMetricSource(TypedDict, total=False):
+    container: str
+    name: str
+    target: MetricTarget
+
+class ContainerResourceMetricStatus(TypedDict, total=False):
+    container: str
+    current: MetricValueStatus
+    name: str
+
 class ContainerRestartRule(TypedDict, total=False):
     action: str
     exitCodes: ContainerRestartRuleOnExitCodes
@@ -236,6 +449,13 @@ class ControllerRevision(TypedDict, total=False):
     metadata: Required[ObjectMeta]
     revision: int
 
+class Counter(TypedDict, total=False):
+    value: str
+
+class CounterSet(TypedDict, total=False):
+    counters: dict[str, Counter]
+    name: str
+
 class CronJob(TypedDict, total=False):
     apiVersion: str
     kind: str
@@ -257,6 +477,11 @@ class CronJobStatus(TypedDict, total=False):
     active: list[ObjectReference]
     lastScheduleTime: str
     lastSuccessfulTime: str
+
+class CrossVersionObjectReference(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    name: str
 
 class DaemonEndpoint(TypedDict, total=False):
     Port: int
@@ -332,6 +557,132 @@ class DeploymentStatus(TypedDict, total=False):
 class DeploymentStrategy(TypedDict, total=False):
     rollingUpdate: RollingUpdateDeployment
     type: str
+
+class Device(TypedDict, total=False):
+    allNodes: bool
+    allowMultipleAllocations: bool
+    attributes: dict[str, DeviceAttribute]
+    bindingConditions: list[str]
+    bindingFailureConditions: list[str]
+    bindsToNode: bool
+    capacity: dict[str, DeviceCapacity]
+    consumesCounters: list[DeviceCounterConsumption]
+    name: str
+    nodeName: str
+    nodeSelector: NodeSelector
+    taints: list[DeviceTaint]
+
+class DeviceAllocationConfiguration(TypedDict, total=False):
+    opaque: OpaqueDeviceConfiguration
+    requests: list[str]
+    source: str
+
+class DeviceAllocationResult(TypedDict, total=False):
+    config: list[DeviceAllocationConfiguration]
+    results: list[DeviceRequestAllocationResult]
+
+class DeviceAttribute(TypedDict, total=False):
+    bool: bool
+    int: int
+    string: str
+    version: str
+
+class DeviceCapacity(TypedDict, total=False):
+    requestPolicy: CapacityRequestPolicy
+    value: str
+
+class DeviceClaim(TypedDict, total=False):
+    config: list[DeviceClaimConfiguration]
+    constraints: list[DeviceConstraint]
+    requests: list[DeviceRequest]
+
+class DeviceClaimConfiguration(TypedDict, total=False):
+    opaque: OpaqueDeviceConfiguration
+    requests: list[str]
+
+class DeviceClass(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: DeviceClassSpec
+
+class DeviceClassConfiguration(TypedDict, total=False):
+    opaque: OpaqueDeviceConfiguration
+
+class DeviceClassSpec(TypedDict, total=False):
+    config: list[DeviceClassConfiguration]
+    extendedResourceName: str
+    selectors: list[DeviceSelector]
+
+class DeviceConstraint(TypedDict, total=False):
+    distinctAttribute: str
+    matchAttribute: str
+    requests: list[str]
+
+class DeviceCounterConsumption(TypedDict, total=False):
+    counterSet: str
+    counters: dict[str, Counter]
+
+class DeviceRequest(TypedDict, total=False):
+    exactly: ExactDeviceRequest
+    firstAvailable: list[DeviceSubRequest]
+    name: str
+
+class DeviceRequestAllocationResult(TypedDict, total=False):
+    adminAccess: bool
+    bindingConditions: list[str]
+    bindingFailureConditions: list[str]
+    consumedCapacity: dict[str, str]
+    device: str
+    driver: str
+    pool: str
+    request: str
+    shareID: str
+    tolerations: list[DeviceToleration]
+
+class DeviceSelector(TypedDict, total=False):
+    cel: CELDeviceSelector
+
+class DeviceSubRequest(TypedDict, total=False):
+    allocationMode: str
+    capacity: CapacityRequirements
+    count: int
+    deviceClassName: str
+    name: str
+    selectors: list[DeviceSelector]
+    tolerations: list[DeviceToleration]
+
+class DeviceTaint(TypedDict, total=False):
+    effect: str
+    key: str
+    timeAdded: str
+    value: str
+
+class DeviceTaintRule(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: DeviceTaintRuleSpec
+    status: DeviceTaintRuleStatus
+
+class DeviceTaintRuleSpec(TypedDict, total=False):
+    deviceSelector: DeviceTaintSelector
+    taint: DeviceTaint
+
+class DeviceTaintRuleStatus(TypedDict, total=False):
+    conditions: list[Condition]
+
+class DeviceTaintSelector(TypedDict, total=False):
+    device: str
+    driver: str
+    pool: str
+
+class DeviceToleration(TypedDict, total=False):
+    effect: str
+    key: str
+    operator: str
+    tolerationSeconds: int
+    value: str
 
 class DownwardAPIProjection(TypedDict, total=False):
     items: list[DownwardAPIVolumeFile]
@@ -420,8 +771,85 @@ class EnvVarSource(TypedDict, total=False):
 class EphemeralVolumeSource(TypedDict, total=False):
     volumeClaimTemplate: PersistentVolumeClaimTemplate
 
+class Event(TypedDict, total=False):
+    action: str
+    apiVersion: str
+    count: int
+    eventTime: str
+    firstTimestamp: str | None
+    involvedObject: ObjectReference
+    kind: str
+    lastTimestamp: str | None
+    message: str
+    metadata: Required[ObjectMeta]
+    reason: str
+    related: ObjectReference
+    reportingComponent: str
+    reportingInstance: str
+    series: EventSeries
+    source: EventSource
+    type: str
+
+class EventSeries(TypedDict, total=False):
+    count: int
+    lastObservedTime: str
+
+class EventSource(TypedDict, total=False):
+    component: str
+    host: str
+
+class EventsEvent(TypedDict, total=False):
+    action: str
+    apiVersion: str
+    deprecatedCount: int
+    deprecatedFirstTimestamp: str | None
+    deprecatedLastTimestamp: str | None
+    deprecatedSource: EventSource
+    eventTime: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    note: str
+    reason: str
+    regarding: ObjectReference
+    related: ObjectReference
+    reportingController: str
+    reportingInstance: str
+    series: EventSeries
+    type: str
+
+class Eviction(TypedDict, total=False):
+    apiVersion: str
+    deleteOptions: DeleteOptions
+    kind: str
+    metadata: Required[ObjectMeta]
+
+class ExactDeviceRequest(TypedDict, total=False):
+    adminAccess: bool
+    allocationMode: str
+    capacity: CapacityRequirements
+    count: int
+    deviceClassName: str
+    selectors: list[DeviceSelector]
+    tolerations: list[DeviceToleration]
+
 class ExecAction(TypedDict, total=False):
     command: list[str]
+
+class ExemptPriorityLevelConfiguration(TypedDict, total=False):
+    lendablePercent: int
+    nominalConcurrencyShares: int
+
+class ExpressionWarning(TypedDict, total=False):
+    fieldRef: str
+    warning: str
+
+class ExternalMetricSource(TypedDict, total=False):
+    metric: MetricIdentifier
+    target: MetricTarget
+
+class ExternalMetricStatus(TypedDict, total=False):
+    current: MetricValueStatus
+    metric: MetricIdentifier
 
 class FCVolumeSource(TypedDict, total=False):
     fsType: str
@@ -430,11 +858,27 @@ class FCVolumeSource(TypedDict, total=False):
     targetWWNs: list[str]
     wwids: list[str]
 
+class FieldSelectorAttributes(TypedDict, total=False):
+    rawSelector: str
+    requirements: list[FieldSelectorRequirement]
+
+class FieldSelectorRequirement(TypedDict, total=False):
+    key: str
+    operator: str
+    values: list[str]
+
 class FileKeySelector(TypedDict, total=False):
     key: str
     optional: bool
     path: str
     volumeName: str
+
+class FlexPersistentVolumeSource(TypedDict, total=False):
+    driver: str
+    fsType: str
+    options: dict[str, str]
+    readOnly: bool
+    secretRef: SecretReference
 
 class FlexVolumeSource(TypedDict, total=False):
     driver: str
@@ -446,6 +890,31 @@ class FlexVolumeSource(TypedDict, total=False):
 class FlockerVolumeSource(TypedDict, total=False):
     datasetName: str
     datasetUUID: str
+
+class FlowDistinguisherMethod(TypedDict, total=False):
+    type: str
+
+class FlowSchema(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: FlowSchemaSpec
+    status: FlowSchemaStatus
+
+class FlowSchemaSpec(TypedDict, total=False):
+    distinguisherMethod: FlowDistinguisherMethod
+    matchingPrecedence: int
+    priorityLevelConfiguration: PriorityLevelConfigurationReference
+    rules: list[PolicyRulesWithSubjects]
+
+class FlowSchemaStatus(TypedDict, total=False):
+    conditions: list[Condition]
+
+class FlowSubject(TypedDict, total=False):
+    group: GroupSubject
+    kind: str
+    serviceAccount: ServiceAccountSubject
+    user: UserSubject
 
 class ForNode(TypedDict, total=False):
     name: str
@@ -468,10 +937,34 @@ class GitRepoVolumeSource(TypedDict, total=False):
     repository: str
     revision: str
 
+class GlusterfsPersistentVolumeSource(TypedDict, total=False):
+    endpoints: str
+    endpointsNamespace: str
+    path: str
+    readOnly: bool
+
 class GlusterfsVolumeSource(TypedDict, total=False):
     endpoints: str
     path: str
     readOnly: bool
+
+class GroupResource(TypedDict, total=False):
+    group: str
+    resource: str
+
+class GroupSubject(TypedDict, total=False):
+    name: str
+
+class HPAScalingPolicy(TypedDict, total=False):
+    periodSeconds: int
+    type: str
+    value: int
+
+class HPAScalingRules(TypedDict, total=False):
+    policies: list[HPAScalingPolicy]
+    selectPolicy: str
+    stabilizationWindowSeconds: int
+    tolerance: str
 
 class HTTPGetAction(TypedDict, total=False):
     host: str
@@ -484,6 +977,60 @@ class HTTPHeader(TypedDict, total=False):
     name: str
     value: str
 
+class HTTPIngressPath(TypedDict, total=False):
+    backend: IngressBackend
+    path: str
+    pathType: str
+
+class HTTPIngressRuleValue(TypedDict, total=False):
+    paths: list[HTTPIngressPath]
+
+class HorizontalPodAutoscaler(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: HorizontalPodAutoscalerSpec
+    status: HorizontalPodAutoscalerStatus
+
+class HorizontalPodAutoscalerBehavior(TypedDict, total=False):
+    scaleDown: HPAScalingRules
+    scaleUp: HPAScalingRules
+
+class HorizontalPodAutoscalerSpec(TypedDict, total=False):
+    behavior: HorizontalPodAutoscalerBehavior
+    maxReplicas: int
+    metrics: list[MetricSpec]
+    minReplicas: int
+    scaleTargetRef: CrossVersionObjectReference
+
+class HorizontalPodAutoscalerSpecV1(TypedDict, total=False):
+    maxReplicas: int
+    minReplicas: int
+    scaleTargetRef: CrossVersionObjectReference
+    targetCPUUtilizationPercentage: int
+
+class HorizontalPodAutoscalerStatus(TypedDict, total=False):
+    conditions: list[Condition]
+    currentMetrics: list[MetricStatus]
+    currentReplicas: int
+    desiredReplicas: int
+    lastScaleTime: str
+    observedGeneration: int
+
+class HorizontalPodAutoscalerStatusV1(TypedDict, total=False):
+    currentCPUUtilizationPercentage: int
+    currentReplicas: int
+    desiredReplicas: int
+    lastScaleTime: str
+    observedGeneration: int
+
+class HorizontalPodAutoscalerV1(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: HorizontalPodAutoscalerSpecV1
+    status: HorizontalPodAutoscalerStatusV1
+
 class HostAlias(TypedDict, total=False):
     hostnames: list[str]
     ip: str
@@ -494,6 +1041,37 @@ class HostIP(TypedDict, total=False):
 class HostPathVolumeSource(TypedDict, total=False):
     path: str
     type: str
+
+class IPAddress(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: IPAddressSpec
+
+class IPAddressSpec(TypedDict, total=False):
+    parentRef: ParentReference
+
+IPBlock = TypedDict(
+    "IPBlock",
+    {
+        "cidr": str,
+        "except": list[str],
+    },
+    total=False,
+)
+
+class ISCSIPersistentVolumeSource(TypedDict, total=False):
+    chapAuthDiscovery: bool
+    chapAuthSession: bool
+    fsType: str
+    initiatorName: str
+    iqn: str
+    iscsiInterface: str
+    lun: int
+    portals: list[str]
+    readOnly: bool
+    secretRef: SecretReference
+    targetPortal: str
 
 class ISCSIVolumeSource(TypedDict, total=False):
     chapAuthDiscovery: bool
@@ -511,6 +1089,71 @@ class ISCSIVolumeSource(TypedDict, total=False):
 class ImageVolumeSource(TypedDict, total=False):
     pullPolicy: str
     reference: str
+
+class Ingress(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: IngressSpec
+    status: IngressStatus
+
+class IngressBackend(TypedDict, total=False):
+    resource: TypedLocalObjectReference
+    service: IngressServiceBackend
+
+class IngressClass(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: IngressClassSpec
+
+class IngressClassParametersReference(TypedDict, total=False):
+    apiGroup: str
+    kind: str
+    name: str
+    namespace: str
+    scope: str
+
+class IngressClassSpec(TypedDict, total=False):
+    controller: str
+    parameters: IngressClassParametersReference
+
+class IngressLoadBalancerIngress(TypedDict, total=False):
+    hostname: str
+    ip: str
+    ports: list[IngressPortStatus]
+
+class IngressLoadBalancerStatus(TypedDict, total=False):
+    ingress: list[IngressLoadBalancerIngress]
+
+class IngressPortStatus(TypedDict, total=False):
+    error: str
+    port: int
+    protocol: str
+
+class IngressRule(TypedDict, total=False):
+    host: str
+    http: HTTPIngressRuleValue
+
+class IngressServiceBackend(TypedDict, total=False):
+    name: str
+    port: ServiceBackendPort
+
+class IngressSpec(TypedDict, total=False):
+    defaultBackend: IngressBackend
+    ingressClassName: str
+    rules: list[IngressRule]
+    tls: list[IngressTLS]
+
+class IngressStatus(TypedDict, total=False):
+    loadBalancer: IngressLoadBalancerStatus
+
+class IngressTLS(TypedDict, total=False):
+    hosts: list[str]
+    secretName: str
+
+class JSONPatch(TypedDict, total=False):
+    expression: str
 
 class Job(TypedDict, total=False):
     apiVersion: str
@@ -563,6 +1206,10 @@ class LabelSelector(TypedDict, total=False):
     matchExpressions: list[LabelSelectorRequirement]
     matchLabels: dict[str, str]
 
+class LabelSelectorAttributes(TypedDict, total=False):
+    rawSelector: str
+    requirements: list[LabelSelectorRequirement]
+
 class LabelSelectorRequirement(TypedDict, total=False):
     key: str
     operator: str
@@ -590,6 +1237,33 @@ class LifecycleHandler(TypedDict, total=False):
     httpGet: HTTPGetAction
     sleep: SleepAction
     tcpSocket: TCPSocketAction
+
+class LimitRange(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: LimitRangeSpec
+
+class LimitRangeItem(TypedDict, total=False):
+    default: dict[str, str]
+    defaultRequest: dict[str, str]
+    max: dict[str, str]
+    maxLimitRequestRatio: dict[str, str]
+    min: dict[str, str]
+    type: str
+
+class LimitRangeSpec(TypedDict, total=False):
+    limits: list[LimitRangeItem]
+
+class LimitResponse(TypedDict, total=False):
+    queuing: QueuingConfiguration
+    type: str
+
+class LimitedPriorityLevelConfiguration(TypedDict, total=False):
+    borrowingLimitPercent: int
+    lendablePercent: int
+    limitResponse: LimitResponse
+    nominalConcurrencyShares: int
 
 class LinuxContainerUser(TypedDict, total=False):
     gid: int
@@ -619,6 +1293,17 @@ class LoadBalancerStatus(TypedDict, total=False):
 class LocalObjectReference(TypedDict, total=False):
     name: str
 
+class LocalSubjectAccessReview(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: SubjectAccessReviewSpec
+    status: SubjectAccessReviewStatus
+
+class LocalVolumeSource(TypedDict, total=False):
+    fsType: str
+    path: str
+
 class ManagedFieldsEntry(TypedDict, total=False):
     apiVersion: str
     fieldsType: str
@@ -628,14 +1313,115 @@ class ManagedFieldsEntry(TypedDict, total=False):
     subresource: str
     time: str
 
+class MatchCondition(TypedDict, total=False):
+    expression: str
+    name: str
+
+class MatchResources(TypedDict, total=False):
+    excludeResourceRules: list[NamedRuleWithOperations]
+    matchPolicy: str
+    namespaceSelector: LabelSelector
+    objectSelector: LabelSelector
+    resourceRules: list[NamedRuleWithOperations]
+
+class MetricIdentifier(TypedDict, total=False):
+    name: str
+    selector: LabelSelector
+
+class MetricSpec(TypedDict, total=False):
+    containerResource: ContainerResourceMetricSource
+    external: ExternalMetricSource
+    object: ObjectMetricSource
+    pods: PodsMetricSource
+    resource: ResourceMetricSource
+    type: str
+
+class MetricStatus(TypedDict, total=False):
+    containerResource: ContainerResourceMetricStatus
+    external: ExternalMetricStatus
+    object: ObjectMetricStatus
+    pods: PodsMetricStatus
+    resource: ResourceMetricStatus
+    type: str
+
+class MetricTarget(TypedDict, total=False):
+    averageUtilization: int
+    averageValue: str
+    type: str
+    value: str
+
+class MetricValueStatus(TypedDict, total=False):
+    averageUtilization: int
+    averageValue: str
+    value: str
+
 class ModifyVolumeStatus(TypedDict, total=False):
     status: str
     targetVolumeAttributesClassName: str
+
+class MutatingAdmissionPolicy(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: MutatingAdmissionPolicySpec
+
+class MutatingAdmissionPolicyBinding(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: MutatingAdmissionPolicyBindingSpec
+
+class MutatingAdmissionPolicyBindingSpec(TypedDict, total=False):
+    matchResources: MatchResources
+    paramRef: ParamRef
+    policyName: str
+
+class MutatingAdmissionPolicySpec(TypedDict, total=False):
+    failurePolicy: str
+    matchConditions: list[MatchCondition]
+    matchConstraints: MatchResources
+    mutations: list[Mutation]
+    paramKind: ParamKind
+    reinvocationPolicy: str
+    variables: list[Variable]
+
+class MutatingWebhook(TypedDict, total=False):
+    admissionReviewVersions: list[str]
+    clientConfig: WebhookClientConfig
+    failurePolicy: str
+    matchConditions: list[MatchCondition]
+    matchPolicy: str
+    name: str
+    namespaceSelector: LabelSelector
+    objectSelector: LabelSelector
+    reinvocationPolicy: str
+    rules: list[RuleWithOperations]
+    sideEffects: str
+    timeoutSeconds: int
+
+class MutatingWebhookConfiguration(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    webhooks: list[MutatingWebhook]
+
+class Mutation(TypedDict, total=False):
+    applyConfiguration: ApplyConfiguration
+    jsonPatch: JSONPatch
+    patchType: str
 
 class NFSVolumeSource(TypedDict, total=False):
     path: str
     readOnly: bool
     server: str
+
+class NamedRuleWithOperations(TypedDict, total=False):
+    apiGroups: list[str]
+    apiVersions: list[str]
+    operations: list[str]
+    resourceNames: list[str]
+    resources: list[str]
+    scope: str
 
 class Namespace(TypedDict, total=False):
     apiVersion: str
@@ -650,6 +1436,46 @@ class NamespaceSpec(TypedDict, total=False):
 class NamespaceStatus(TypedDict, total=False):
     conditions: list[Condition]
     phase: str
+
+class NetworkDeviceData(TypedDict, total=False):
+    hardwareAddress: str
+    interfaceName: str
+    ips: list[str]
+
+class NetworkPolicy(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: NetworkPolicySpec
+
+class NetworkPolicyEgressRule(TypedDict, total=False):
+    ports: list[NetworkPolicyPort]
+    to: list[NetworkPolicyPeer]
+
+NetworkPolicyIngressRule = TypedDict(
+    "NetworkPolicyIngressRule",
+    {
+        "from": list[NetworkPolicyPeer],
+        "ports": list[NetworkPolicyPort],
+    },
+    total=False,
+)
+
+class NetworkPolicyPeer(TypedDict, total=False):
+    ipBlock: IPBlock
+    namespaceSelector: LabelSelector
+    podSelector: LabelSelector
+
+class NetworkPolicyPort(TypedDict, total=False):
+    endPort: int
+    port: int | str
+    protocol: str
+
+class NetworkPolicySpec(TypedDict, total=False):
+    egress: list[NetworkPolicyEgressRule]
+    ingress: list[NetworkPolicyIngressRule]
+    podSelector: LabelSelector
+    policyTypes: list[str]
 
 class Node(TypedDict, total=False):
     apiVersion: str
@@ -743,6 +1569,14 @@ class NodeSystemInfo(TypedDict, total=False):
     swap: NodeSwapStatus
     systemUUID: str
 
+class NonResourceAttributes(TypedDict, total=False):
+    path: str
+    verb: str
+
+class NonResourcePolicyRule(TypedDict, total=False):
+    nonResourceURLs: list[str]
+    verbs: list[str]
+
 class NonResourceRule(TypedDict, total=False):
     nonResourceURLs: list[str]
     verbs: list[str]
@@ -768,6 +1602,16 @@ class ObjectMeta(TypedDict, total=False):
     selfLink: str
     uid: str
 
+class ObjectMetricSource(TypedDict, total=False):
+    describedObject: CrossVersionObjectReference
+    metric: MetricIdentifier
+    target: MetricTarget
+
+class ObjectMetricStatus(TypedDict, total=False):
+    current: MetricValueStatus
+    describedObject: CrossVersionObjectReference
+    metric: MetricIdentifier
+
 class ObjectReference(TypedDict, total=False):
     apiVersion: str
     fieldPath: str
@@ -777,6 +1621,13 @@ class ObjectReference(TypedDict, total=False):
     resourceVersion: str
     uid: str
 
+class OpaqueDeviceConfiguration(TypedDict, total=False):
+    driver: str
+    parameters: Any
+
+class Overhead(TypedDict, total=False):
+    podFixed: dict[str, str]
+
 class OwnerReference(TypedDict, total=False):
     apiVersion: str
     blockOwnerDeletion: bool
@@ -784,6 +1635,29 @@ class OwnerReference(TypedDict, total=False):
     kind: str
     name: str
     uid: str
+
+class ParamKind(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+
+class ParamRef(TypedDict, total=False):
+    name: str
+    namespace: str
+    parameterNotFoundAction: str
+    selector: LabelSelector
+
+class ParentReference(TypedDict, total=False):
+    group: str
+    name: str
+    namespace: str
+    resource: str
+
+class PersistentVolume(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: PersistentVolumeSpec
+    status: PersistentVolumeStatus
 
 class PersistentVolumeClaim(TypedDict, total=False):
     apiVersion: str
@@ -821,6 +1695,45 @@ class PersistentVolumeClaimVolumeSource(TypedDict, total=False):
     claimName: str
     readOnly: bool
 
+class PersistentVolumeSpec(TypedDict, total=False):
+    accessModes: list[str]
+    awsElasticBlockStore: AWSElasticBlockStoreVolumeSource
+    azureDisk: AzureDiskVolumeSource
+    azureFile: AzureFilePersistentVolumeSource
+    capacity: dict[str, str]
+    cephfs: CephFSPersistentVolumeSource
+    cinder: CinderPersistentVolumeSource
+    claimRef: ObjectReference
+    csi: CSIPersistentVolumeSource
+    fc: FCVolumeSource
+    flexVolume: FlexPersistentVolumeSource
+    flocker: FlockerVolumeSource
+    gcePersistentDisk: GCEPersistentDiskVolumeSource
+    glusterfs: GlusterfsPersistentVolumeSource
+    hostPath: HostPathVolumeSource
+    iscsi: ISCSIPersistentVolumeSource
+    local: LocalVolumeSource
+    mountOptions: list[str]
+    nfs: NFSVolumeSource
+    nodeAffinity: VolumeNodeAffinity
+    persistentVolumeReclaimPolicy: str
+    photonPersistentDisk: PhotonPersistentDiskVolumeSource
+    portworxVolume: PortworxVolumeSource
+    quobyte: QuobyteVolumeSource
+    rbd: RBDPersistentVolumeSource
+    scaleIO: ScaleIOPersistentVolumeSource
+    storageClassName: str
+    storageos: StorageOSPersistentVolumeSource
+    volumeAttributesClassName: str
+    volumeMode: str
+    vsphereVolume: VsphereVirtualDiskVolumeSource
+
+class PersistentVolumeStatus(TypedDict, total=False):
+    lastPhaseTransitionTime: str
+    message: str
+    phase: str
+    reason: str
+
 class PhotonPersistentDiskVolumeSource(TypedDict, total=False):
     fsType: str
     pdID: str
@@ -856,6 +1769,32 @@ class PodCertificateProjection(TypedDict, total=False):
     maxExpirationSeconds: int
     signerName: str
     userAnnotations: dict[str, str]
+
+class PodCertificateRequest(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: PodCertificateRequestSpec
+    status: PodCertificateRequestStatus
+
+class PodCertificateRequestSpec(TypedDict, total=False):
+    maxExpirationSeconds: int
+    nodeName: str
+    nodeUID: str
+    podName: str
+    podUID: str
+    serviceAccountName: str
+    serviceAccountUID: str
+    signerName: str
+    stubPKCS10Request: str
+    unverifiedUserAnnotations: dict[str, str]
+
+class PodCertificateRequestStatus(TypedDict, total=False):
+    beginRefreshAt: str
+    certificateChain: str
+    conditions: list[Condition]
+    notAfter: str
+    notBefore: str
 
 class PodDNSConfig(TypedDict, total=False):
     nameservers: list[str]
@@ -1010,9 +1949,23 @@ class PodStatus(TypedDict, total=False):
     resources: ResourceRequirements
     startTime: str
 
+class PodTemplate(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    template: PodTemplateSpec
+
 class PodTemplateSpec(TypedDict, total=False):
     metadata: ObjectMeta
     spec: Required[PodSpec]
+
+class PodsMetricSource(TypedDict, total=False):
+    metric: MetricIdentifier
+    target: MetricTarget
+
+class PodsMetricStatus(TypedDict, total=False):
+    current: MetricValueStatus
+    metric: MetricIdentifier
 
 class PolicyRule(TypedDict, total=False):
     apiGroups: list[str]
@@ -1020,6 +1973,11 @@ class PolicyRule(TypedDict, total=False):
     resourceNames: list[str]
     resources: list[str]
     verbs: list[str]
+
+class PolicyRulesWithSubjects(TypedDict, total=False):
+    nonResourceRules: list[NonResourcePolicyRule]
+    resourceRules: list[ResourcePolicyRule]
+    subjects: list[FlowSubject]
 
 class PortStatus(TypedDict, total=False):
     error: str
@@ -1039,6 +1997,33 @@ class PreferredSchedulingTerm(TypedDict, total=False):
     preference: NodeSelectorTerm
     weight: int
 
+class PriorityClass(TypedDict, total=False):
+    apiVersion: str
+    description: str
+    globalDefault: bool
+    kind: str
+    metadata: Required[ObjectMeta]
+    preemptionPolicy: str
+    value: int
+
+class PriorityLevelConfiguration(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: PriorityLevelConfigurationSpec
+    status: PriorityLevelConfigurationStatus
+
+class PriorityLevelConfigurationReference(TypedDict, total=False):
+    name: str
+
+class PriorityLevelConfigurationSpec(TypedDict, total=False):
+    exempt: ExemptPriorityLevelConfiguration
+    limited: LimitedPriorityLevelConfiguration
+    type: str
+
+class PriorityLevelConfigurationStatus(TypedDict, total=False):
+    conditions: list[Condition]
+
 class Probe(TypedDict, total=False):
     exec: ExecAction
     failureThreshold: int
@@ -1055,6 +2040,11 @@ class ProjectedVolumeSource(TypedDict, total=False):
     defaultMode: int
     sources: list[VolumeProjection]
 
+class QueuingConfiguration(TypedDict, total=False):
+    handSize: int
+    queueLengthLimit: int
+    queues: int
+
 class QuobyteVolumeSource(TypedDict, total=False):
     group: str
     readOnly: bool
@@ -1062,6 +2052,16 @@ class QuobyteVolumeSource(TypedDict, total=False):
     tenant: str
     user: str
     volume: str
+
+class RBDPersistentVolumeSource(TypedDict, total=False):
+    fsType: str
+    image: str
+    keyring: str
+    monitors: list[str]
+    pool: str
+    readOnly: bool
+    secretRef: SecretReference
+    user: str
 
 class RBDVolumeSource(TypedDict, total=False):
     fsType: str
@@ -1095,9 +2095,68 @@ class ReplicaSetStatus(TypedDict, total=False):
     replicas: int
     terminatingReplicas: int
 
-class ResourceClaim(TypedDict, total=False):
+class ReplicationController(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: ReplicationControllerSpec
+    status: ReplicationControllerStatus
+
+class ReplicationControllerSpec(TypedDict, total=False):
+    minReadySeconds: int
+    replicas: int
+    selector: dict[str, str]
+    template: PodTemplateSpec
+
+class ReplicationControllerStatus(TypedDict, total=False):
+    availableReplicas: int
+    conditions: list[Condition]
+    fullyLabeledReplicas: int
+    observedGeneration: int
+    readyReplicas: int
+    replicas: int
+
+class ResourceAttributes(TypedDict, total=False):
+    fieldSelector: FieldSelectorAttributes
+    group: str
+    labelSelector: LabelSelectorAttributes
     name: str
-    request: str
+    namespace: str
+    resource: str
+    subresource: str
+    verb: str
+    version: str
+
+class ResourceClaim(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: ResourceClaimSpec
+    status: ResourceClaimStatus
+
+class ResourceClaimConsumerReference(TypedDict, total=False):
+    apiGroup: str
+    name: str
+    resource: str
+    uid: str
+
+class ResourceClaimSpec(TypedDict, total=False):
+    devices: DeviceClaim
+
+class ResourceClaimStatus(TypedDict, total=False):
+    allocation: AllocationResult
+    devices: list[AllocatedDeviceStatus]
+    reservedFor: list[ResourceClaimConsumerReference]
+
+class ResourceClaimTemplate(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: ResourceClaimTemplateSpec
+
+class ResourceClaimTemplateSpec(TypedDict, total=False):
+    metadata: ObjectMeta
+    spec: ResourceClaimSpec
 
 class ResourceFieldSelector(TypedDict, total=False):
     containerName: str
@@ -1109,8 +2168,44 @@ class ResourceHealth(TypedDict, total=False):
     message: str
     resourceID: str
 
+class ResourceMetricSource(TypedDict, total=False):
+    name: str
+    target: MetricTarget
+
+class ResourceMetricStatus(TypedDict, total=False):
+    current: MetricValueStatus
+    name: str
+
+class ResourcePolicyRule(TypedDict, total=False):
+    apiGroups: list[str]
+    clusterScope: bool
+    namespaces: list[str]
+    resources: list[str]
+    verbs: list[str]
+
+class ResourcePool(TypedDict, total=False):
+    generation: int
+    name: str
+    resourceSliceCount: int
+
+class ResourceQuota(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: ResourceQuotaSpec
+    status: ResourceQuotaStatus
+
+class ResourceQuotaSpec(TypedDict, total=False):
+    hard: dict[str, str]
+    scopeSelector: ScopeSelector
+    scopes: list[str]
+
+class ResourceQuotaStatus(TypedDict, total=False):
+    hard: dict[str, str]
+    used: dict[str, str]
+
 class ResourceRequirements(TypedDict, total=False):
-    claims: list[ResourceClaim]
+    claims: list[ContainerResourceClaim]
     limits: dict[str, str]
     requests: dict[str, str]
 
@@ -1119,6 +2214,22 @@ class ResourceRule(TypedDict, total=False):
     resourceNames: list[str]
     resources: list[str]
     verbs: list[str]
+
+class ResourceSlice(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: ResourceSliceSpec
+
+class ResourceSliceSpec(TypedDict, total=False):
+    allNodes: bool
+    devices: list[Device]
+    driver: str
+    nodeName: str
+    nodeSelector: NodeSelector
+    perDeviceNodeSelection: bool
+    pool: ResourcePool
+    sharedCounters: list[CounterSet]
 
 class ResourceStatus(TypedDict, total=False):
     name: str
@@ -1154,11 +2265,45 @@ class RollingUpdateStatefulSetStrategy(TypedDict, total=False):
     maxUnavailable: int | str
     partition: int
 
+class RuleWithOperations(TypedDict, total=False):
+    apiGroups: list[str]
+    apiVersions: list[str]
+    operations: list[str]
+    resources: list[str]
+    scope: str
+
+class RuntimeClass(TypedDict, total=False):
+    apiVersion: str
+    handler: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    overhead: Overhead
+    scheduling: Scheduling
+
 class SELinuxOptions(TypedDict, total=False):
     level: str
     role: str
     type: str
     user: str
+
+class Scale(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: ScaleSpec
+    status: ScaleStatus
+
+class ScaleIOPersistentVolumeSource(TypedDict, total=False):
+    fsType: str
+    gateway: str
+    protectionDomain: str
+    readOnly: bool
+    secretRef: SecretReference
+    sslEnabled: bool
+    storageMode: str
+    storagePool: str
+    system: str
+    volumeName: str
 
 class ScaleIOVolumeSource(TypedDict, total=False):
     fsType: str
@@ -1172,8 +2317,36 @@ class ScaleIOVolumeSource(TypedDict, total=False):
     system: str
     volumeName: str
 
+class ScaleSpec(TypedDict, total=False):
+    replicas: int
+
+class ScaleStatus(TypedDict, total=False):
+    replicas: int
+    selector: str
+
+class Scheduling(TypedDict, total=False):
+    nodeSelector: dict[str, str]
+    tolerations: list[Toleration]
+
+class ScopeSelector(TypedDict, total=False):
+    matchExpressions: list[ScopedResourceSelectorRequirement]
+
+class ScopedResourceSelectorRequirement(TypedDict, total=False):
+    operator: str
+    scopeName: str
+    values: list[str]
+
 class SeccompProfile(TypedDict, total=False):
     localhostProfile: str
+    type: str
+
+class Secret(TypedDict, total=False):
+    apiVersion: str
+    data: dict[str, str]
+    immutable: bool
+    kind: str
+    metadata: Required[ObjectMeta]
+    stringData: dict[str, str]
     type: str
 
 class SecretEnvSource(TypedDict, total=False):
@@ -1189,6 +2362,10 @@ class SecretProjection(TypedDict, total=False):
     items: list[KeyToPath]
     name: str
     optional: bool
+
+class SecretReference(TypedDict, total=False):
+    name: str
+    namespace: str
 
 class SecretVolumeSource(TypedDict, total=False):
     defaultMode: int
@@ -1210,6 +2387,36 @@ class SecurityContext(TypedDict, total=False):
     seccompProfile: SeccompProfile
     windowsOptions: WindowsSecurityContextOptions
 
+class SelfSubjectAccessReview(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: SelfSubjectAccessReviewSpec
+    status: SubjectAccessReviewStatus
+
+class SelfSubjectAccessReviewSpec(TypedDict, total=False):
+    nonResourceAttributes: NonResourceAttributes
+    resourceAttributes: ResourceAttributes
+
+class SelfSubjectReview(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    status: SelfSubjectReviewStatus
+
+class SelfSubjectReviewStatus(TypedDict, total=False):
+    userInfo: UserInfo
+
+class SelfSubjectRulesReview(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: SelfSubjectRulesReviewSpec
+    status: SubjectRulesReviewStatus
+
+class SelfSubjectRulesReviewSpec(TypedDict, total=False):
+    namespace: str
+
 class Service(TypedDict, total=False):
     apiVersion: str
     kind: str
@@ -1217,10 +2424,39 @@ class Service(TypedDict, total=False):
     spec: Required[ServiceSpec]
     status: ServiceStatus
 
+class ServiceAccount(TypedDict, total=False):
+    apiVersion: str
+    automountServiceAccountToken: bool
+    imagePullSecrets: list[LocalObjectReference]
+    kind: str
+    metadata: Required[ObjectMeta]
+    secrets: list[ObjectReference]
+
+class ServiceAccountSubject(TypedDict, total=False):
+    name: str
+    namespace: str
+
 class ServiceAccountTokenProjection(TypedDict, total=False):
     audience: str
     expirationSeconds: int
     path: str
+
+class ServiceBackendPort(TypedDict, total=False):
+    name: str
+    number: int
+
+class ServiceCIDR(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: ServiceCIDRSpec
+    status: ServiceCIDRStatus
+
+class ServiceCIDRSpec(TypedDict, total=False):
+    cidrs: list[str]
+
+class ServiceCIDRStatus(TypedDict, total=False):
+    conditions: list[Condition]
 
 class ServicePort(TypedDict, total=False):
     appProtocol: str
@@ -1229,6 +2465,12 @@ class ServicePort(TypedDict, total=False):
     port: int
     protocol: str
     targetPort: int | str
+
+class ServiceReference(TypedDict, total=False):
+    name: str
+    namespace: str
+    path: str
+    port: int
 
 class ServiceSpec(TypedDict, total=False):
     allocateLoadBalancerNodePorts: bool
@@ -1328,6 +2570,25 @@ class StatusDetails(TypedDict, total=False):
     retryAfterSeconds: int
     uid: str
 
+class StorageClass(TypedDict, total=False):
+    allowVolumeExpansion: bool
+    allowedTopologies: list[TopologySelectorTerm]
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    mountOptions: list[str]
+    parameters: dict[str, str]
+    provisioner: str
+    reclaimPolicy: str
+    volumeBindingMode: str
+
+class StorageOSPersistentVolumeSource(TypedDict, total=False):
+    fsType: str
+    readOnly: bool
+    secretRef: ObjectReference
+    volumeName: str
+    volumeNamespace: str
+
 class StorageOSVolumeSource(TypedDict, total=False):
     fsType: str
     readOnly: bool
@@ -1335,11 +2596,46 @@ class StorageOSVolumeSource(TypedDict, total=False):
     volumeName: str
     volumeNamespace: str
 
+class StorageVersionMigration(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: StorageVersionMigrationSpec
+    status: StorageVersionMigrationStatus
+
+class StorageVersionMigrationSpec(TypedDict, total=False):
+    resource: GroupResource
+
+class StorageVersionMigrationStatus(TypedDict, total=False):
+    conditions: list[Condition]
+    resourceVersion: str
+
 class Subject(TypedDict, total=False):
     apiGroup: str
     kind: str
     name: str
     namespace: str
+
+class SubjectAccessReview(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: SubjectAccessReviewSpec
+    status: SubjectAccessReviewStatus
+
+class SubjectAccessReviewSpec(TypedDict, total=False):
+    extra: dict[str, list[str]]
+    groups: list[str]
+    nonResourceAttributes: NonResourceAttributes
+    resourceAttributes: ResourceAttributes
+    uid: str
+    user: str
+
+class SubjectAccessReviewStatus(TypedDict, total=False):
+    allowed: bool
+    denied: bool
+    evaluationError: str
+    reason: str
 
 class SubjectRulesReviewStatus(TypedDict, total=False):
     evaluationError: str
@@ -1368,12 +2664,52 @@ class Taint(TypedDict, total=False):
     timeAdded: str
     value: str
 
+class TokenRequest(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: TokenRequestSpec
+    status: TokenRequestStatus
+
+class TokenRequestSpec(TypedDict, total=False):
+    audiences: list[str]
+    boundObjectRef: BoundObjectReference
+    expirationSeconds: int
+
+class TokenRequestStatus(TypedDict, total=False):
+    expirationTimestamp: str | None
+    token: str
+
+class TokenReview(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: TokenReviewSpec
+    status: TokenReviewStatus
+
+class TokenReviewSpec(TypedDict, total=False):
+    audiences: list[str]
+    token: str
+
+class TokenReviewStatus(TypedDict, total=False):
+    audiences: list[str]
+    authenticated: bool
+    error: str
+    user: UserInfo
+
 class Toleration(TypedDict, total=False):
     effect: str
     key: str
     operator: str
     tolerationSeconds: int
     value: str
+
+class TopologySelectorLabelRequirement(TypedDict, total=False):
+    key: str
+    values: list[str]
+
+class TopologySelectorTerm(TypedDict, total=False):
+    matchLabelExpressions: list[TopologySelectorLabelRequirement]
 
 class TopologySpreadConstraint(TypedDict, total=False):
     labelSelector: LabelSelector
@@ -1384,6 +2720,9 @@ class TopologySpreadConstraint(TypedDict, total=False):
     nodeTaintsPolicy: str
     topologyKey: str
     whenUnsatisfiable: str
+
+class TypeChecking(TypedDict, total=False):
+    expressionWarnings: list[ExpressionWarning]
 
 class TypedLocalObjectReference(TypedDict, total=False):
     apiGroup: str
@@ -1399,6 +2738,77 @@ class TypedObjectReference(TypedDict, total=False):
 class UncountedTerminatedPods(TypedDict, total=False):
     failed: list[str]
     succeeded: list[str]
+
+class UserInfo(TypedDict, total=False):
+    extra: dict[str, list[str]]
+    groups: list[str]
+    uid: str
+    username: str
+
+class UserSubject(TypedDict, total=False):
+    name: str
+
+class ValidatingAdmissionPolicy(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: ValidatingAdmissionPolicySpec
+    status: ValidatingAdmissionPolicyStatus
+
+class ValidatingAdmissionPolicyBinding(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: ValidatingAdmissionPolicyBindingSpec
+
+class ValidatingAdmissionPolicyBindingSpec(TypedDict, total=False):
+    matchResources: MatchResources
+    paramRef: ParamRef
+    policyName: str
+    validationActions: list[str]
+
+class ValidatingAdmissionPolicySpec(TypedDict, total=False):
+    auditAnnotations: list[AuditAnnotation]
+    failurePolicy: str
+    matchConditions: list[MatchCondition]
+    matchConstraints: MatchResources
+    paramKind: ParamKind
+    validations: list[Validation]
+    variables: list[Variable]
+
+class ValidatingAdmissionPolicyStatus(TypedDict, total=False):
+    conditions: list[Condition]
+    observedGeneration: int
+    typeChecking: TypeChecking
+
+class ValidatingWebhook(TypedDict, total=False):
+    admissionReviewVersions: list[str]
+    clientConfig: WebhookClientConfig
+    failurePolicy: str
+    matchConditions: list[MatchCondition]
+    matchPolicy: str
+    name: str
+    namespaceSelector: LabelSelector
+    objectSelector: LabelSelector
+    rules: list[RuleWithOperations]
+    sideEffects: str
+    timeoutSeconds: int
+
+class ValidatingWebhookConfiguration(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    webhooks: list[ValidatingWebhook]
+
+class Validation(TypedDict, total=False):
+    expression: str
+    message: str
+    messageExpression: str
+    reason: str
+
+class Variable(TypedDict, total=False):
+    expression: str
+    name: str
 
 class Volume(TypedDict, total=False):
     awsElasticBlockStore: AWSElasticBlockStoreVolumeSource
@@ -1433,9 +2843,43 @@ class Volume(TypedDict, total=False):
     storageos: StorageOSVolumeSource
     vsphereVolume: VsphereVirtualDiskVolumeSource
 
+class VolumeAttachment(TypedDict, total=False):
+    apiVersion: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    spec: VolumeAttachmentSpec
+    status: VolumeAttachmentStatus
+
+class VolumeAttachmentSource(TypedDict, total=False):
+    inlineVolumeSpec: PersistentVolumeSpec
+    persistentVolumeName: str
+
+class VolumeAttachmentSpec(TypedDict, total=False):
+    attacher: str
+    nodeName: str
+    source: VolumeAttachmentSource
+
+class VolumeAttachmentStatus(TypedDict, total=False):
+    attachError: VolumeError
+    attached: bool
+    attachmentMetadata: dict[str, str]
+    detachError: VolumeError
+
+class VolumeAttributesClass(TypedDict, total=False):
+    apiVersion: str
+    driverName: str
+    kind: str
+    metadata: Required[ObjectMeta]
+    parameters: dict[str, str]
+
 class VolumeDevice(TypedDict, total=False):
     devicePath: str
     name: str
+
+class VolumeError(TypedDict, total=False):
+    errorCode: int
+    message: str
+    time: str | None
 
 class VolumeMount(TypedDict, total=False):
     mountPath: str
@@ -1452,6 +2896,12 @@ class VolumeMountStatus(TypedDict, total=False):
     readOnly: bool
     recursiveReadOnly: str
     volumeStatus: dict[str, Any]
+
+class VolumeNodeAffinity(TypedDict, total=False):
+    required: NodeSelector
+
+class VolumeNodeResources(TypedDict, total=False):
+    count: int
 
 class VolumeProjection(TypedDict, total=False):
     clusterTrustBundle: ClusterTrustBundleProjection
@@ -1470,6 +2920,11 @@ class VsphereVirtualDiskVolumeSource(TypedDict, total=False):
     storagePolicyID: str
     storagePolicyName: str
     volumePath: str
+
+class WebhookClientConfig(TypedDict, total=False):
+    caBundle: str
+    service: ServiceReference
+    url: str
 
 class WeightedPodAffinityTerm(TypedDict, total=False):
     podAffinityTerm: PodAffinityTerm

@@ -7,8 +7,8 @@ import socket
 import sys
 
 from minik8s.api.poddefaults import containers_of
-from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import meta, v1
+from minik8s.apimachinery.meta import Object, untyped
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.operations.images import catalog
 from minik8s.cluster.processes import control
@@ -58,9 +58,9 @@ def pod_of(setup: Setup, name: str, host: str, port: int) -> Object:
     address = {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": str(port)}
     for container in containers_of(spec):
         for key in ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle", "resources"):
-            container.pop(key, None)
+            untyped(container).pop(key, None)
         container["imagePullPolicy"] = "IfNotPresent"
-        variables = [{"name": variable, "value": value} for variable, value in address.items()]
+        variables: list[v1.EnvVar] = [{"name": variable, "value": value} for variable, value in address.items()]
         container["env"] = [*(container.get("env") or ()), *variables]
     for key in ("nodeSelector", "affinity"):
         spec.pop(key, None)

@@ -4,10 +4,10 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from minik8s.api.validation import objectmeta
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode, definition
@@ -105,7 +105,7 @@ def _resource_errors(resource: Object, path: Path) -> Iterator[FieldError]:
         elif name == "metadata" and isinstance(value, dict):
             metadata = {**value, "name": value.get("name") or "fakename"}
             namespaced = bool(value.get("namespace"))
-            for error in objectmeta.validate(metadata, namespaced, _validate_name):
+            for error in objectmeta.validate(cast(v1.ObjectMeta, metadata), namespaced, _validate_name):
                 yield replace(error, field=str(path.field(error.field)))
 
 

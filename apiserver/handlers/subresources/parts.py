@@ -8,16 +8,17 @@ from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import patch as patching
 from minik8s.apiserver.handlers import read
 from minik8s.apiserver.handlers import update as updating
-from minik8s.apiserver.handlers.update import Prepare
 from minik8s.apiserver.registry.certificates.signing_requests import CertificateRequestStrategy
 from minik8s.apiserver.registry.core.pod import PodStrategy
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 
 Handler = Callable[[Request, Endpoint, Context], Awaitable[Any]]
+#: A strategy's method, which takes the new and the old object of its own kind.
+_PrepareKind = Callable[[Any, Any], None]
 
 
-def approval(endpoint: Endpoint) -> Prepare:
+def approval(endpoint: Endpoint) -> _PrepareKind:
     """Return the function that prepares and validates an update of a CertificateSigningRequest's ``approval``
     subresource, which may only add conditions.
     """
@@ -32,7 +33,7 @@ def pods(endpoint: Endpoint) -> PodStrategy:
     return endpoint.strategy
 
 
-def verbs(prepare: Callable[[Endpoint], Prepare]) -> dict[str, Handler]:
+def verbs(prepare: Callable[[Endpoint], _PrepareKind]) -> dict[str, Handler]:
     """Return the get, update and patch handlers of a subresource, by verb. Given the resource's ``Endpoint``,
     ``prepare`` returns the function that prepares and validates the subresource's updates.
     """

@@ -1,9 +1,8 @@
 """Validation of rolling update parameters: ``maxUnavailable`` and ``maxSurge``, as counts or percentages."""
 
 from minik8s.api.validation.objectmeta import NON_NEGATIVE
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
-from minik8s.apimachinery.meta import Object
 
 
 def validate_int_or_percent(value: int | str | None, path: str) -> list[FieldError]:
@@ -28,7 +27,7 @@ def validate_at_most_100_percent(value: int | str | None, path: str) -> list[Fie
     return []
 
 
-def validate_rolling_update(rolling: Object, path: str) -> list[FieldError]:
+def validate_rolling_update(rolling: v1.RollingUpdateDeployment, path: str) -> list[FieldError]:
     """Validate a Deployment's rolling update: ``maxUnavailable`` and ``maxSurge`` must be valid and not both zero."""
     unavailable = rolling.get("maxUnavailable")
     surge = rolling.get("maxSurge")
@@ -40,7 +39,7 @@ def validate_rolling_update(rolling: Object, path: str) -> list[FieldError]:
     return errors + validate_at_most_100_percent(unavailable, f"{path}.maxUnavailable")
 
 
-def validate_rolling_daemon_set(rolling: Object, path: str) -> list[FieldError]:
+def validate_rolling_daemon_set(rolling: v1.RollingUpdateDaemonSet, path: str) -> list[FieldError]:
     """Validate a DaemonSet's rolling update: exactly one of ``maxUnavailable`` and ``maxSurge`` must be non-zero."""
     unavailable = rolling.get("maxUnavailable")
     surge = rolling.get("maxSurge")
@@ -55,7 +54,7 @@ def validate_rolling_daemon_set(rolling: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_rolling_stateful_set(rolling: Object, path: str) -> list[FieldError]:
+def validate_rolling_stateful_set(rolling: v1.RollingUpdateStatefulSetStrategy, path: str) -> list[FieldError]:
     """Validate the ``partition`` and ``maxUnavailable`` of a StatefulSet's rolling update."""
     errors = []
     if rolling.get("partition", 0) < 0:

@@ -2,13 +2,15 @@
 PodTemplates.
 """
 
+from typing import Any, Final
+
 from minik8s.api.poddefaults import default_template
 from minik8s.api.validation.objectmeta import NON_NEGATIVE
 from minik8s.api.validation.pod_annotations import validate_profile_annotations
 from minik8s.api.validation.pod_rules import validate_template, validate_template_metadata
 from minik8s.api.validation.pvc_rules import validate_claim_spec
 from minik8s.api.validation.rules import struct, unchanged, validate_non_negative
-from minik8s.apimachinery import meta, names
+from minik8s.apimachinery import meta, names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     forbidden_field,
@@ -17,7 +19,7 @@ from minik8s.apimachinery.errors import (
     quote,
     required,
 )
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ObjectT, ReadOnlyObject
 from minik8s.apimachinery.schema import UndecodableKindError
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.migrations import keep_stored_pod_defaults, validate_unless_controlled
@@ -50,7 +52,7 @@ from minik8s.apiserver.registry.templated import (
 from minik8s.util.strconv import parse_int64
 
 
-class Workload(Strategy):
+class Workload(Strategy[ObjectT]):
     """The base of kinds with a pod template, a status subresource, and a generation that counts spec changes."""
 
     has_status = True
@@ -58,25 +60,26 @@ class Workload(Strategy):
     counts_annotations = False
     template_path = "spec.template"
 
-    def template(self, obj: Object) -> Object:
+    def template(self, obj: ObjectT) -> v1.PodTemplateSpec:
         """Return the pod template, or an empty one if a client left it out."""
+        value: Any = obj
         for name in self.template_path.split("."):
-            obj = obj.get(name) or {}
-        return obj
+            value = value.get(name) or {}
+        return value
 
-    def keep_stored_defaults(self, new: Object, old: Object) -> None:
+    def keep_stored_defaults(self, new: ObjectT, old: ObjectT) -> None:
         keep_stored_pod_defaults(self.template(new).get("spec") or {}, self.template(old).get("spec") or {})
 
-    def _uncontrolled_errors(self, obj: Object) -> list[FieldError]:
+    def _uncontrolled_errors(self, obj: ObjectT) -> list[FieldError]:
         return validate_unless_controlled(obj, self.template(obj), self.template_path)
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: ObjectT, old: ObjectT) -> None:
         super().prepare_for_update(new, old)
         # Deployments also count a change of annotations: rollback information used to live there.
         if self.counts_annotations and new["metadata"].get("annotations") != old["metadata"].get("annotations"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: ObjectT, old: ObjectT | None = None) -> list[str]:
         if old is not None and old["metadata"].get("generation") == obj["metadata"].get("generation"):
             return []
         check_name = old is None and self.resource.kind != "DaemonSet"
@@ -84,20 +87,20 @@ class Workload(Strategy):
         return warnings + _template_warnings(self.template(obj), self.template_path)
 
 
-def _template_warnings(template: Object, path: str) -> list[str]:
+def _template_warnings(template: v1.PodTemplateSpec, path: str) -> list[str]:
     warnings = pod_warnings(template.get("spec") or {}, f"{path}.spec")
     warnings += annotation_warnings(template, f"{path}.metadata")
     return warnings + apparmor_warnings(template, f"{path}.metadata")
 
 
-def _ready_cell(obj: Object, now: float) -> str:
+def _ready_cell(obj: v1.Deployment | v1.StatefulSet, now: float) -> str:
     return f"{(obj.get('status') or {}).get('readyReplicas', 0)}/{(obj.get('spec') or {}).get('replicas', 0)}"
 
 
 # --- Deployment -------------------------------------------------------------------------------------------------
 
 
-class DeploymentStrategy(Workload):
+class DeploymentStrategy(Workload[v1.Deployment]):
     counts_annotations = True
     columns = (
         NAME,
@@ -112,7 +115,7 @@ class DeploymentStrategy(Workload):
         SELECTOR,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.Deployment) -> None:
         spec = obj.setdefault("spec", {})
         spec.setdefault("replicas", 1)
         strategy = spec.setdefault("strategy", {})
@@ -126,14 +129,14 @@ class DeploymentStrategy(Workload):
         spec.setdefault("progressDeadlineSeconds", 600)
         default_template(spec.setdefault("template", {}))
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.Deployment, old: v1.Deployment) -> None:
         super().prepare_for_status_update(new, old)
         if "labels" in old["metadata"]:
             new["metadata"]["labels"] = old["metadata"]["labels"]
         else:
             new["metadata"].pop("labels", None)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.Deployment) -> list[FieldError]:
         spec = obj["spec"]
         errors = validate_non_negative(spec, "spec", "replicas")
         errors += validate_selector(spec, "spec", what="deployment")
@@ -148,12 +151,12 @@ class DeploymentStrategy(Workload):
             errors.append(invalid_value("spec.progressDeadlineSeconds", deadline, detail))
         return errors
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.Deployment, old: v1.Deployment) -> list[FieldError]:
         return validate_selector_unchanged(new, old)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.Deployment, old: v1.Deployment) -> list[FieldError]:
         status = new.get("status") or {}
-        fields = ("observedGeneration", "replicas", "updatedReplicas", "readyReplicas", "availableReplicas")
+        fields: Final = ("observedGeneration", "replicas", "updatedReplicas", "readyReplicas", "availableReplicas")
         errors = validate_non_negative(
             status, "status", *fields, "unavailableReplicas", "terminatingReplicas", "collisionCount"
         )
@@ -161,7 +164,7 @@ class DeploymentStrategy(Workload):
         return errors + validate_available_replicas(status, "readyReplicas") + validate_collision_count(new, old)
 
 
-def _validate_deployment_strategy(strategy: Object) -> list[FieldError]:
+def _validate_deployment_strategy(strategy: v1.DeploymentStrategy) -> list[FieldError]:
     kind = strategy.get("type", "")
     if kind == "Recreate":
         if "rollingUpdate" in strategy:
@@ -190,53 +193,61 @@ _REPLICA_COLUMNS = (
 )
 
 
-class ReplicaSetStrategy(Workload):
+def _validate_replica_counts(status: v1.ReplicaSetStatus | v1.ReplicationControllerStatus) -> list[FieldError]:
+    fields: Final = ("replicas", "fullyLabeledReplicas", "readyReplicas", "availableReplicas", "observedGeneration")
+    errors = validate_non_negative(status, "status", *fields, "terminatingReplicas")
+    errors += validate_at_most_replicas(status, "fullyLabeledReplicas", "readyReplicas", "availableReplicas")
+    return errors + validate_available_replicas(status, "readyReplicas")
+
+
+def _replica_fields(obj: v1.ReplicaSet | v1.ReplicationController) -> dict[str, str]:
+    return {"status.replicas": str((obj.get("status") or {}).get("replicas", 0))}
+
+
+class ReplicaSetStrategy(Workload[v1.ReplicaSet]):
     columns = _REPLICA_COLUMNS
     selectable = ("status.replicas",)
-    field_complaint: str | None = None
+    field_complaint = None
 
-    def default(self, obj: Object) -> None:
-        spec = obj.setdefault("spec", {})
-        spec.setdefault("replicas", 1)
-        if "template" in spec:
-            default_template(spec["template"])
+    def default(self, obj: v1.ReplicaSet) -> None:
+        _default_replicated(obj.setdefault("spec", {}))
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ReplicaSet) -> list[FieldError]:
         spec = obj["spec"]
         errors = validate_non_negative(spec, "spec", "replicas", "minReadySeconds")
         errors += validate_selector(spec, "spec", what="deployment")
         return errors + validate_workload_template(spec, "spec", "ReplicaSet") + self._uncontrolled_errors(obj)
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.ReplicaSet, old: v1.ReplicaSet) -> list[FieldError]:
         return validate_selector_unchanged(new, old)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
-        status = new.get("status") or {}
-        fields = ("replicas", "fullyLabeledReplicas", "readyReplicas", "availableReplicas", "observedGeneration")
-        errors = validate_non_negative(status, "status", *fields, "terminatingReplicas")
-        errors += validate_at_most_replicas(status, "fullyLabeledReplicas", "readyReplicas", "availableReplicas")
-        return errors + validate_available_replicas(status, "readyReplicas")
+    def status_rules(self, new: v1.ReplicaSet, old: v1.ReplicaSet) -> list[FieldError]:
+        return _validate_replica_counts(new.get("status") or {})
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
-        replicas = (obj.get("status") or {}).get("replicas", 0)
-        return {**super().selectable_fields(obj), "status.replicas": str(replicas)}
+    def selectable_fields(self, obj: v1.ReplicaSet) -> dict[str, str]:
+        return super().selectable_fields(obj) | _replica_fields(obj)
 
 
-class ReplicationControllerStrategy(ReplicaSetStrategy):
+def _default_replicated(spec: v1.ReplicaSetSpec | v1.ReplicationControllerSpec) -> None:
+    spec.setdefault("replicas", 1)
+    if "template" in spec:
+        default_template(spec["template"])
+
+
+class ReplicationControllerStrategy(Workload[v1.ReplicationController]):
     """The strategy of ReplicationControllers, whose selector is a plain map that defaults to the template's labels."""
 
-    field_complaint = Strategy.field_complaint
-
+    selectable = ("status.replicas",)
     columns = (*_REPLICA_COLUMNS[:-1], SELECTOR._replace(cell=at("spec.selector", None, labels_cell)))
 
-    def default(self, obj: Object) -> None:
-        super().default(obj)
+    def default(self, obj: v1.ReplicationController) -> None:
+        _default_replicated(obj.setdefault("spec", {}))
         labels = ((obj["spec"].get("template") or {}).get("metadata") or {}).get("labels")
         if labels:
             obj["spec"].setdefault("selector", dict(labels))
             obj["metadata"].setdefault("labels", dict(labels))
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ReplicationController) -> list[FieldError]:
         spec = obj["spec"]
         errors = validate_non_negative(spec, "spec", "minReadySeconds", "replicas")
         selector = spec.get("selector") or {}
@@ -251,13 +262,16 @@ class ReplicationControllerStrategy(ReplicaSetStrategy):
         errors += validate_template(template, "spec.template") + self._uncontrolled_errors(obj)
         return errors + validate_long_running(template, "spec.template.spec", "ReplicationController")
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        return []
+    def status_rules(self, new: v1.ReplicationController, old: v1.ReplicationController) -> list[FieldError]:
+        return _validate_replica_counts(new.get("status") or {})
+
+    def selectable_fields(self, obj: v1.ReplicationController) -> dict[str, str]:
+        return super().selectable_fields(obj) | _replica_fields(obj)
 
 
 # --- StatefulSet ------------------------------------------------------------------------------------------------
 
-_STATEFUL_MUTABLE = (
+_STATEFUL_MUTABLE: Final = (
     "replicas", "ordinals", "template", "updateStrategy", "revisionHistoryLimit",
     "persistentVolumeClaimRetentionPolicy", "minReadySeconds",
 )  # fmt: skip
@@ -267,14 +281,14 @@ _STATEFUL_IMMUTABLE = (
 )
 
 
-class StatefulSetStrategy(Workload):
+class StatefulSetStrategy(Workload[v1.StatefulSet]):
     columns = (NAME, Column("Ready", _ready_cell, description="Ready and desired replicas."), AGE, CONTAINERS, IMAGES)
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         """Require a DNS label, because the pods' host names derive from the StatefulSet's name."""
         return names.dns1123_label(names.mask_trailing_dash(name) if prefix else name)
 
-    def validate(self, obj: Object) -> list[FieldError]:
+    def validate(self, obj: v1.StatefulSet) -> list[FieldError]:
         # Checked only on creation: existing objects may have any service name.
         service = obj["spec"].get("serviceName", "")
         problems = names.dns1123_label(service) if service else []
@@ -283,7 +297,7 @@ class StatefulSetStrategy(Workload):
             errors += validate_claim_spec(claim["spec"], f"spec.volumeClaimTemplates[{i}].spec")
         return errors + _validate_stateful_set_pod(obj["spec"])
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.StatefulSet) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("podManagementPolicy"):
             spec["podManagementPolicy"] = "OrderedReady"
@@ -308,7 +322,7 @@ class StatefulSetStrategy(Workload):
             claim.setdefault("status", {}).setdefault("phase", "Pending")
         default_template(spec.setdefault("template", {}))
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.StatefulSet) -> list[FieldError]:
         spec = obj["spec"]
         errors: list[FieldError] = []
         policy = spec.get("podManagementPolicy", "")
@@ -326,16 +340,17 @@ class StatefulSetStrategy(Workload):
         errors += validate_selector(spec, "spec", what="statefulset") + self._uncontrolled_errors(obj)
         return errors + validate_workload_template(spec, "spec", "StatefulSet", validate_template_metadata)
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        fields = (new["spec"].keys() | old["spec"].keys()) - set(_STATEFUL_MUTABLE)
+    def update_rules(self, new: v1.StatefulSet, old: v1.StatefulSet) -> list[FieldError]:
+        spec: ReadOnlyObject = meta.omit(new["spec"], *_STATEFUL_MUTABLE)
+        old_spec: ReadOnlyObject = meta.omit(old["spec"], *_STATEFUL_MUTABLE)
         errors = _validate_stateful_set_pod(new["spec"])
         if errors and _validate_stateful_set_pod(old["spec"]):
             errors = []  # stored by <= 0.6.0: it can still be scaled and repaired
-        if any(self.differs(new["spec"].get(f), old["spec"].get(f), f"spec.{f}") for f in fields):
+        if any(self.differs(spec.get(f), old_spec.get(f), f"spec.{f}") for f in spec.keys() | old_spec.keys()):
             errors.append(forbidden_field("spec", _STATEFUL_IMMUTABLE))
         return errors
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.StatefulSet, old: v1.StatefulSet | None = None) -> list[str]:
         warnings = super().warnings(obj, old)
         for i, claim in enumerate(obj["spec"].get("volumeClaimTemplates") or ()):
             warnings += claim_warnings(claim["spec"], f"spec.volumeClaimTemplates[{i}]{'.Spec' if old else ''}")
@@ -344,28 +359,28 @@ class StatefulSetStrategy(Workload):
             warnings.append(f"spec.revisionHistoryLimit: {effect}")
         return warnings
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.StatefulSet, old: v1.StatefulSet) -> list[FieldError]:
         status = new.get("status") or {}
-        counts = ("readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas")
+        counts: Final = ("readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas")
         errors = validate_non_negative(status, "status", "replicas", *counts, "observedGeneration", "collisionCount")
         errors += validate_at_most_replicas(status, *counts)
         return errors + validate_available_replicas(status, "status.readyReplicas") + validate_collision_count(new, old)
 
 
-def _validate_stateful_set_pod(spec: Object) -> list[FieldError]:
+def _validate_stateful_set_pod(spec: v1.StatefulSetSpec) -> list[FieldError]:
     """Validate a StatefulSet's pod template as the controller will use it: with a volume added for each
     ``volumeClaimTemplates`` entry, and without ``hostname`` and ``subdomain``, which the controller sets.
     """
-    pod = {k: v for k, v in spec["template"]["spec"].items() if k not in ("hostname", "subdomain")}
+    pod = meta.omit(spec["template"]["spec"], "hostname", "subdomain")
     claims = dict.fromkeys((c.get("metadata") or {}).get("name", "") for c in spec.get("volumeClaimTemplates") or ())
-    volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims]
+    volumes: list[v1.Volume] = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims]
     volumes += [volume for volume in pod.get("volumes") or () if volume.get("name") not in claims]
     annotations = (spec["template"].get("metadata") or {}).get("annotations") or {}
     errors = validate_template({"spec": {**pod, "volumes": volumes}}, "spec.template")
     return errors + validate_profile_annotations(annotations, pod, "spec.template.spec")
 
 
-def _validate_stateful_set_strategy(strategy: Object) -> list[FieldError]:
+def _validate_stateful_set_strategy(strategy: v1.StatefulSetUpdateStrategy) -> list[FieldError]:
     path = "spec.updateStrategy"
     kind = strategy.get("type", "")
     rolling = strategy.get("rollingUpdate")
@@ -383,7 +398,7 @@ def _validate_stateful_set_strategy(strategy: Object) -> list[FieldError]:
 # --- DaemonSet --------------------------------------------------------------------------------------------------
 
 
-_DAEMON_COUNTS = (
+_DAEMON_COUNTS: Final = (
     "currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady", "observedGeneration",
     "updatedNumberScheduled", "numberAvailable", "numberUnavailable", "collisionCount",
 )  # fmt: skip
@@ -394,12 +409,12 @@ _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
 _INT64_DIGITS = 19
 
 
-def _template_generation(daemon_set: Object) -> int:
+def _template_generation(daemon_set: v1.DaemonSet) -> int:
     text = meta.annotations(daemon_set).get(_TEMPLATE_GENERATION, "")
     return max(int(text), 1) if text.isdecimal() and len(text) < _INT64_DIGITS else 1
 
 
-class DaemonSetStrategy(Workload):
+class DaemonSetStrategy(Workload[v1.DaemonSet]):
     columns = (
         NAME,
         Column("Desired", at("status.desiredNumberScheduled", 0), "integer", description="Nodes that need the pod."),
@@ -433,7 +448,7 @@ class DaemonSetStrategy(Workload):
         SELECTOR,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.DaemonSet) -> None:
         if parse_int64(generation := meta.annotations(obj).get(_TEMPLATE_GENERATION, "0")) is None:
             problem = f"strconv.ParseInt: parsing {quote(generation)}: invalid syntax"
             raise UndecodableKindError("DaemonSet", "v1", "DaemonSet", problem)
@@ -450,22 +465,22 @@ class DaemonSetStrategy(Workload):
         spec.setdefault("revisionHistoryLimit", 10)
         default_template(spec.setdefault("template", {}))
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.DaemonSet) -> None:
         super().prepare_for_create(obj)
         obj["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = str(_template_generation(obj))
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.DaemonSet, old: v1.DaemonSet) -> None:
         super().prepare_for_update(new, old)
         old_generation = _template_generation(old)
         changed = self.differs(new["spec"].get("template"), old["spec"].get("template"), "spec.template")
         new["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = str(old_generation + changed)
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.DaemonSet, old: v1.DaemonSet) -> None:
         super().prepare_for_status_update(new, old)
         if generation := meta.annotations(old).get(_TEMPLATE_GENERATION):  # upstream keeps it in the spec
             new["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = generation
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.DaemonSet) -> list[FieldError]:
         spec = obj["spec"]
         # A missing selector is reported only as a mismatch with the template's labels.
         errors = validate_selector(spec, "spec", what="daemonset") if "selector" in spec else []
@@ -474,16 +489,16 @@ class DaemonSetStrategy(Workload):
         errors += _validate_daemon_set_strategy(spec["updateStrategy"])
         return errors + validate_non_negative(spec, "spec", "revisionHistoryLimit")
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.DaemonSet, old: v1.DaemonSet) -> list[FieldError]:
         return validate_selector_unchanged(new, old)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.DaemonSet, old: v1.DaemonSet) -> list[FieldError]:
         return validate_non_negative(new.get("status") or {}, "status", *_DAEMON_COUNTS) + validate_collision_count(
             new, old
         )
 
 
-def _validate_daemon_set_strategy(strategy: Object) -> list[FieldError]:
+def _validate_daemon_set_strategy(strategy: v1.DaemonSetUpdateStrategy) -> list[FieldError]:
     path = "spec.updateStrategy"
     kind = strategy.get("type", "")
     if kind == "OnDelete":
@@ -499,7 +514,7 @@ def _validate_daemon_set_strategy(strategy: Object) -> list[FieldError]:
 # --- ControllerRevision and PodTemplate -------------------------------------------------------------------------
 
 
-def _controller_cell(obj: Object, now: float) -> str:
+def _controller_cell(obj: v1.ControllerRevision, now: float) -> str:
     owner = meta.controller_of(obj)
     if owner is None:
         return "<none>"
@@ -507,7 +522,7 @@ def _controller_cell(obj: Object, now: float) -> str:
     return f"{owner.get('kind', '').lower()}{'.' if group else ''}{group}/{owner['name']}"
 
 
-class ControllerRevisionStrategy(Strategy):
+class ControllerRevisionStrategy(Strategy[v1.ControllerRevision]):
     columns = (
         NAME,
         Column("Controller", _controller_cell, description="The workload that owns the revision."),
@@ -515,7 +530,7 @@ class ControllerRevisionStrategy(Strategy):
         AGE,
     )
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ControllerRevision) -> list[FieldError]:
         errors = [] if obj.get("data") is not None else [required("data", "data is mandatory")]
         if not errors and not isinstance(obj["data"], dict):
             errors.append(required("data", "data must be a valid JSON object"))
@@ -523,11 +538,11 @@ class ControllerRevisionStrategy(Strategy):
             errors.append(invalid_value("revision", obj["revision"], NON_NEGATIVE))
         return errors
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.ControllerRevision, old: v1.ControllerRevision) -> list[FieldError]:
         return unchanged(new, old, "", "data")
 
 
-class PodTemplateStrategy(Strategy):
+class PodTemplateStrategy(Strategy[v1.PodTemplate]):
     has_generation = True
     columns = (
         NAME,
@@ -536,20 +551,21 @@ class PodTemplateStrategy(Strategy):
         Column("Pod Labels", at("template.metadata.labels", None, labels_cell), description="The template's labels."),
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.PodTemplate) -> None:
         default_template(obj.setdefault("template", {}))
 
-    def keep_stored_defaults(self, new: Object, old: Object) -> None:
-        keep_stored_pod_defaults((new.get("template") or {}).get("spec") or {}, old["template"]["spec"])
+    def keep_stored_defaults(self, new: v1.PodTemplate, old: v1.PodTemplate) -> None:
+        if spec := (new.get("template") or {}).get("spec"):
+            keep_stored_pod_defaults(spec, old["template"]["spec"])
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.PodTemplate, old: v1.PodTemplate) -> None:
         if self.differs(new.get("template"), old.get("template"), "template"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.PodTemplate) -> list[FieldError]:
         errors = validate_template(obj["template"], "template")
         return errors + validate_unless_controlled(obj, obj["template"], "template")
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.PodTemplate, old: v1.PodTemplate | None = None) -> list[str]:
         is_unchanged = old is not None and old["metadata"].get("generation") == obj["metadata"].get("generation")
         return [] if is_unchanged else _template_warnings(obj["template"], "template")

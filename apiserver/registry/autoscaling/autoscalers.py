@@ -1,16 +1,15 @@
 """The strategy of HorizontalPodAutoscalers, which are stored as autoscaling/v2 and also served as v1."""
 
 from math import inf
-from typing import Any
+from typing import Any, cast
 
 import orjson
 
 from minik8s.api.validation.objectmeta import NON_NEGATIVE
 from minik8s.api.validation.resource_rules import validate_container_resource_name
 from minik8s.api.validation.rules import Field, Items, Table, validate_non_negative
-from minik8s.apimachinery import names, quantity
+from minik8s.apimachinery import meta, names, quantity, v1
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode, schema_of_kind
 from minik8s.apimachinery.table import Column
 from minik8s.apiserver.registry.autoscaling.hpa_annotations import from_annotation, to_annotation
@@ -36,7 +35,17 @@ _MAX_WINDOW_SECONDS = 3600
 _MAX_PERIOD_SECONDS = 1800
 
 
-class AutoscalerStrategy(Strategy):
+type _AnyAutoscaler = v1.HorizontalPodAutoscaler | v1.HorizontalPodAutoscalerV1
+type _MetricSource = (
+    v1.ObjectMetricSource
+    | v1.ExternalMetricSource
+    | v1.PodsMetricSource
+    | v1.ResourceMetricSource
+    | v1.ContainerResourceMetricSource
+)
+
+
+class AutoscalerStrategy(Strategy[v1.HorizontalPodAutoscaler]):
     has_status = True
     has_generation = True
     columns = (
@@ -49,28 +58,30 @@ class AutoscalerStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.HorizontalPodAutoscaler) -> None:
         spec = obj.setdefault("spec", {})
         spec.setdefault("minReplicas", 1)
         if obj.get("apiVersion") == _V1:
             return
         if not spec.get("metrics"):
-            target = {"type": "Utilization", "averageUtilization": _DEFAULT_UTILIZATION}
+            target: v1.MetricTarget = {"type": "Utilization", "averageUtilization": _DEFAULT_UTILIZATION}
             spec["metrics"] = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
         if "behavior" in spec:
             _default_behavior(spec["behavior"])
 
-    def keep_stored_defaults(self, new: Object, old: Object) -> None:
+    def keep_stored_defaults(self, new: v1.HorizontalPodAutoscaler, old: v1.HorizontalPodAutoscaler) -> None:
         old_behavior = old["spec"].get("behavior") or {}
-        for direction, rules in ((new.get("spec") or {}).get("behavior") or {}).items():
+        behavior = (new.get("spec") or {}).get("behavior") or {}
+        for direction in ("scaleUp", "scaleDown"):
+            rules = behavior.get(direction) or {}
             had_defaults = (old_behavior.get(direction) or {}).get("policies") == _default_policies(direction)
             if rules.get("policies") == [] and had_defaults:  # stored by <= 0.6.0
                 del rules["policies"]
 
-    def empty_status(self) -> Object:
+    def empty_status(self) -> v1.HorizontalPodAutoscalerStatus:
         return {"desiredReplicas": 0, "currentMetrics": []}  # that of the storage version, whichever is served
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.HorizontalPodAutoscaler) -> list[FieldError]:
         spec = obj["spec"]
         minimum = spec.get("minReplicas", 1)
         maximum = spec.get("maxReplicas", 0)
@@ -95,19 +106,19 @@ class AutoscalerStrategy(Strategy):
                 errors += _SCALING_RULES(rules, f"spec.behavior.{direction}")
         return errors
 
-    def validate(self, obj: Object) -> list[FieldError]:
+    def validate(self, obj: v1.HorizontalPodAutoscaler) -> list[FieldError]:
         return super().validate(obj) + _validate_target_group(obj["spec"].get("scaleTargetRef") or {})
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.HorizontalPodAutoscaler, old: v1.HorizontalPodAutoscaler) -> list[FieldError]:
         target = new["spec"].get("scaleTargetRef") or {}
         old_target = old["spec"].get("scaleTargetRef") or {}
         is_same = all(target.get(field) == old_target.get(field) for field in ("apiVersion", "kind"))
         return [] if is_same else _validate_target_group(target)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.HorizontalPodAutoscaler, old: v1.HorizontalPodAutoscaler) -> list[FieldError]:
         return validate_non_negative(new.get("status") or {}, "status", "currentReplicas", "desiredReplicas")
 
-    def cells(self, obj: Object, now: float) -> list[Any]:
+    def cells(self, obj: v1.HorizontalPodAutoscaler, now: float) -> list[Any]:
         hpa = to_v2(obj)
         spec = hpa.get("spec") or {}
         status = hpa.get("status") or {}
@@ -123,7 +134,7 @@ class AutoscalerStrategy(Strategy):
         ]
 
 
-def _validate_target_group(target: Object) -> list[FieldError]:
+def _validate_target_group(target: v1.CrossVersionObjectReference) -> list[FieldError]:
     """Validate the API version of a scale target; in the core group only ReplicationController is scalable."""
     version = target.get("apiVersion", "")
     if version.count("/") > 1:
@@ -135,16 +146,17 @@ def _validate_target_group(target: Object) -> list[FieldError]:
     return [invalid_value("spec.scaleTargetRef.apiVersion", version, why)]
 
 
-def _default_behavior(behavior: Object) -> None:
+def _default_behavior(behavior: v1.HorizontalPodAutoscalerBehavior) -> None:
     behavior.setdefault("scaleUp", {}).setdefault("stabilizationWindowSeconds", 0)
     behavior.setdefault("scaleDown", {})
-    for direction, rules in behavior.items():
+    for direction in ("scaleUp", "scaleDown"):
+        rules = behavior[direction]
         rules.setdefault("policies", _default_policies(direction))
         rules.setdefault("selectPolicy", "Max")
 
 
-def _default_policies(direction: str) -> list[Object]:
-    by_percent = {"type": "Percent", "value": 100, "periodSeconds": 15}
+def _default_policies(direction: str) -> list[v1.HPAScalingPolicy]:
+    by_percent: v1.HPAScalingPolicy = {"type": "Percent", "value": 100, "periodSeconds": 15}
     return [{"type": "Pods", "value": 4, "periodSeconds": 15}, by_percent] if direction == "scaleUp" else [by_percent]
 
 
@@ -176,7 +188,7 @@ _SCALING_RULES = Table(
 )
 
 
-def _validate_metric(metric: Object, path: str) -> list[FieldError]:
+def _validate_metric(metric: v1.MetricSpec, path: str) -> list[FieldError]:
     """Validate that a metric has exactly the source that its ``type`` names, and validate that source."""
     kind = metric.get("type", "")
     errors: list[FieldError] = []
@@ -201,7 +213,7 @@ def _validate_metric(metric: Object, path: str) -> list[FieldError]:
 _CONTAINER = Table(Field("container", need="must specify a container", form=names.dns1123_label))
 
 
-def _validate_source(kind: str, source: Object, path: str) -> list[FieldError]:
+def _validate_source(kind: str, source: _MetricSource, path: str) -> list[FieldError]:
     """Validate a metric source. ``kind`` is its field name in the metric, such as ``containerResource``."""
     errors: list[FieldError] = []
     if kind == "object":
@@ -211,10 +223,10 @@ def _validate_source(kind: str, source: Object, path: str) -> list[FieldError]:
             detail = f"unexpected GroupVersion string: {version}"
             errors.append(invalid_value(f"{path}.describedObject.apiVersion", version, detail))
     if kind in ("resource", "containerResource"):
-        if not source.get("name"):
+        if not (name := source.get("name", "")):
             errors.append(required(f"{path}.name", "must specify a resource name"))
         elif kind == "containerResource":
-            errors += validate_container_resource_name(source["name"], f"{path}.name")
+            errors += validate_container_resource_name(name, f"{path}.name")
         if kind == "containerResource":
             errors += _CONTAINER(source, path)
     else:
@@ -231,7 +243,7 @@ def _validate_source(kind: str, source: Object, path: str) -> list[FieldError]:
     )
 
 
-def _validate_target_fields(kind: str, target: Object, path: str) -> list[FieldError]:
+def _validate_target_fields(kind: str, target: v1.MetricTarget, path: str) -> list[FieldError]:
     """Validate that a target sets the fields that its kind of source needs."""
     has_value = "value" in target
     has_average = "averageValue" in target
@@ -254,7 +266,7 @@ def _validate_target_fields(kind: str, target: Object, path: str) -> list[FieldE
     return []
 
 
-def _validate_target_values(target: Object, path: str) -> list[FieldError]:
+def _validate_target_values(target: v1.MetricTarget, path: str) -> list[FieldError]:
     kind = target.get("type", "")
     errors: list[FieldError] = []
     if not kind:
@@ -270,7 +282,7 @@ def _validate_target_values(target: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _targets_cell(metrics: list[Object], current: list[Object]) -> str:
+def _targets_cell(metrics: list[v1.MetricSpec], current: list[v1.MetricStatus]) -> str:
     if not metrics:
         return "<none>"
     targets = [_format_metric(m, current[i] if i < len(current) else {}) for i, m in enumerate(metrics)]
@@ -278,7 +290,7 @@ def _targets_cell(metrics: list[Object], current: list[Object]) -> str:
     return f"{text} + {len(targets) - 2} more..." if len(targets) > 2 else text
 
 
-def _format_metric(metric: Object, current: Object) -> str:
+def _format_metric(metric: v1.MetricSpec, current: v1.MetricStatus) -> str:
     """Format a metric as ``current/target`` for the Targets column."""
     field = _SOURCES.get(metric.get("type", ""))
     if field is None:
@@ -299,31 +311,34 @@ def _format_metric(metric: Object, current: Object) -> str:
 # --- conversion between v1 and v2 -------------------------------------------------------------------------------
 
 
-def _is_cpu(metric: Object) -> bool:
+def _is_cpu(metric: v1.MetricSpec) -> bool:
     """Return whether a metric is CPU utilization, the only one that v1 has a field for."""
     resource = metric.get("resource") or {}
     return resource.get("name") == "cpu" and "averageUtilization" in (resource.get("target") or {})
 
 
-def to_v1(hpa: Object) -> Object:
+def to_v1(obj: _AnyAutoscaler) -> v1.HorizontalPodAutoscalerV1:
     """Convert an HPA to autoscaling/v1. As upstream, fields that v1 lacks go into annotations, so that the round trip
     changes only the order of metrics: CPU utilization comes last.
     """
-    if hpa.get("apiVersion") == _V1:
-        return hpa
-    spec = dict(hpa.get("spec") or {})
-    status = dict(hpa.get("status") or {})
+    if obj.get("apiVersion") == _V1:
+        return cast(v1.HorizontalPodAutoscalerV1, obj)
+    hpa = cast(v1.HorizontalPodAutoscaler, obj)
+    old_spec = hpa.get("spec") or {}
+    old_status = hpa.get("status") or {}
+    spec = cast(v1.HorizontalPodAutoscalerSpecV1, meta.omit(old_spec, "metrics", "behavior"))
+    status = cast(v1.HorizontalPodAutoscalerStatusV1, meta.omit(old_status, "conditions", "currentMetrics"))
     annotations = dict(hpa["metadata"].get("annotations") or {})
-    metrics = spec.pop("metrics", None) or []
+    metrics = old_spec.get("metrics") or []
     cpu = next((m for m in metrics if _is_cpu(m)), None)
     others = [m for m in metrics if m is not cpu]
     if cpu is not None:
         spec["targetCPUUtilizationPercentage"] = cpu["resource"]["target"]["averageUtilization"]
-    annotated = {"metrics": others, "behavior": spec.pop("behavior", None)}
+    annotated: dict[str, object] = {"metrics": others, "behavior": old_spec.get("behavior")}
     status.setdefault("currentReplicas", 0)  # only v2 omits a zero
-    annotated["conditions"] = status.pop("conditions", None)
-    annotated["currentMetrics"] = status.pop("currentMetrics", None)
-    for metric in annotated["currentMetrics"] or ():
+    annotated["conditions"] = old_status.get("conditions")
+    annotated["currentMetrics"] = old_status.get("currentMetrics")
+    for metric in old_status.get("currentMetrics") or ():
         utilization = ((metric.get("resource") or {}).get("current") or {}).get("averageUtilization")
         if utilization is not None and metric["resource"].get("name") == "cpu":
             status["currentCPUUtilizationPercentage"] = utilization
@@ -339,28 +354,31 @@ def to_v1(hpa: Object) -> Object:
     }
 
 
-def to_v2(hpa: Object) -> Object:
+def to_v2(obj: _AnyAutoscaler) -> v1.HorizontalPodAutoscaler:
     """Convert an HPA to autoscaling/v2, restoring the fields that ``to_v1`` moved into annotations."""
-    if hpa.get("apiVersion") != _V1:
-        return hpa
-    spec = dict(hpa.get("spec") or {})
-    status = dict(hpa.get("status") or {})
+    if obj.get("apiVersion") != _V1:
+        return cast(v1.HorizontalPodAutoscaler, obj)
+    hpa = cast(v1.HorizontalPodAutoscalerV1, obj)
+    old_spec = hpa.get("spec") or {}
+    old_status = hpa.get("status") or {}
+    spec = cast(v1.HorizontalPodAutoscalerSpec, meta.omit(old_spec, "targetCPUUtilizationPercentage"))
+    status = cast(v1.HorizontalPodAutoscalerStatus, meta.omit(old_status, "currentCPUUtilizationPercentage"))
     annotations = dict(hpa["metadata"].get("annotations") or {})
     annotated = {field: _decode_annotation(field, annotations.pop(key, None)) for field, key in _ANNOTATIONS.items()}
-    percent = spec.pop("targetCPUUtilizationPercentage", None)
-    used = status.pop("currentCPUUtilizationPercentage", None)
+    percent = old_spec.get("targetCPUUtilizationPercentage")
+    used = old_status.get("currentCPUUtilizationPercentage")
     if used is not None:
-        current = {"averageUtilization": used}
+        current: v1.MetricValueStatus = {"averageUtilization": used}
         status["currentMetrics"] = [{"type": "Resource", "resource": {"name": "cpu", "current": current}}]
 
-    metrics = annotated["metrics"] if isinstance(annotated["metrics"], list) else []
+    metrics: list[v1.MetricSpec] = annotated["metrics"] if isinstance(annotated["metrics"], list) else []
     if percent is not None:
-        target = {"type": "Utilization", "averageUtilization": percent}
+        target: v1.MetricTarget = {"type": "Utilization", "averageUtilization": percent}
         metrics = [*metrics, {"type": "Resource", "resource": {"name": "cpu", "target": target}}]
     if metrics:
         spec["metrics"] = metrics
     if isinstance(annotated["behavior"], dict):
-        spec["behavior"] = annotated["behavior"]
+        spec["behavior"] = cast(v1.HorizontalPodAutoscalerBehavior, annotated["behavior"])
 
     for field in ("conditions", "currentMetrics"):
         if isinstance(annotated[field], list):
@@ -391,6 +409,8 @@ def _decode_annotation(field: str, text: str | None) -> Any:
         return None
 
 
-def _metadata_with_annotations(hpa: Object, annotations: dict[str, str]) -> Object:
-    metadata = {k: v for k, v in hpa["metadata"].items() if k != "annotations"}
-    return {**metadata, "annotations": annotations} if annotations else metadata
+def _metadata_with_annotations(hpa: _AnyAutoscaler, annotations: dict[str, str]) -> v1.ObjectMeta:
+    metadata = meta.omit(hpa["metadata"], "annotations")
+    if annotations:
+        metadata["annotations"] = annotations
+    return metadata

@@ -5,12 +5,12 @@ updated. Upstream: ``ValidateJobStatusUpdate`` and ``getStatusValidationOptions`
 """
 
 from collections.abc import Iterator
+from typing import Final, Literal
 
 from minik8s.api.validation.job_rules import count_indexes
 from minik8s.api.validation.rules import validate_non_negative
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import OMITTED, FieldError, duplicate, invalid_value, required
-from minik8s.apimachinery.meta import Object
 
 _COMPLETE = "Complete"
 _FAILED = "Failed"
@@ -19,7 +19,7 @@ _CRITERIA_MET = "SuccessCriteriaMet"
 _FINISHED = frozenset((_COMPLETE, _FAILED))
 
 
-def validate_job_status(new: Object, old: Object) -> list[FieldError]:
+def validate_job_status(new: v1.Job, old: v1.Job) -> list[FieldError]:
     update = _StatusUpdate(new, old)
     return [
         *validate_non_negative(update.status, "status", "active", "succeeded", "failed", "ready", "terminating"),
@@ -33,7 +33,7 @@ def validate_job_status(new: Object, old: Object) -> list[FieldError]:
     ]
 
 
-def _condition_types(status: Object, state: str = "True") -> set[str]:
+def _condition_types(status: v1.JobStatus, state: str = "True") -> set[str]:
     return {
         condition.get("type", "") for condition in status.get("conditions") or () if condition.get("status") == state
     }
@@ -75,17 +75,17 @@ def _first_overlap(completed: list[range], failed: list[range]) -> int | None:
 class _StatusUpdate:
     """A Job's new and old status. Each public method yields the errors of one group of fields."""
 
-    def __init__(self, new: Object, old: Object) -> None:
-        self.spec: Object = new.get("spec") or {}
-        self.status: Object = new.get("status") or {}
-        self.old_status: Object = old.get("status") or {}
+    def __init__(self, new: v1.Job, old: v1.Job) -> None:
+        self.spec: v1.JobSpec = new.get("spec") or {}
+        self.status: v1.JobStatus = new.get("status") or {}
+        self.old_status: v1.JobStatus = old.get("status") or {}
         self.true_conditions = _condition_types(self.status)
         self.old_true_conditions = _condition_types(self.old_status)
 
-    def _changed(self, *names: str) -> bool:
+    def _changed(self, *fields: str) -> bool:
         """Return whether one of these fields, or the truth of one of these conditions, has changed."""
         flipped = self.true_conditions ^ self.old_true_conditions
-        return any(name in flipped or self.status.get(name) != self.old_status.get(name) for name in names)
+        return any(name in flipped or self.status.get(name) != self.old_status.get(name) for name in fields)
 
     def _invalid(self, field: str, detail: str) -> FieldError:
         return invalid_value(f"status.{field}", self.status.get(field), detail)
@@ -148,7 +148,7 @@ class _StatusUpdate:
         never_starts = self.spec.get("suspend") and self.spec.get("completions") == 0
         if not self.status.get("startTime") and not never_starts and (just_finished or self._changed("startTime")):
             yield required("status.startTime", "startTime is required for finished job")
-        uncounted = "uncountedTerminatedPods"
+        uncounted: Final = "uncountedTerminatedPods"
         if any((self.status.get(uncounted) or {}).values()) and (just_finished or self._changed(uncounted)):
             yield self._invalid(uncounted, "must be empty for finished job")
 
@@ -172,7 +172,7 @@ class _StatusUpdate:
             if index is not None:
                 yield self._invalid("failedIndexes", f"failedIndexes and completedIndexes overlap at index: {index}")
 
-    def _index_format(self, field: str) -> Iterator[FieldError]:
+    def _index_format(self, field: Literal["completedIndexes", "failedIndexes"]) -> Iterator[FieldError]:
         if "completions" in self.spec:
             try:
                 count_indexes(self.status[field], self.spec["completions"])

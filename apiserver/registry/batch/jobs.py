@@ -1,15 +1,16 @@
 """The strategies of Jobs and CronJobs. Upstream: ``pkg/registry/batch``."""
 
 import re
+from typing import Final
 
 from minik8s.api.poddefaults import default_template
 from minik8s.api.validation import objectmeta
 from minik8s.api.validation.job_rules import job_spec_warnings, validate_job_spec
 from minik8s.api.validation.objectmeta import IMMUTABLE
 from minik8s.api.validation.rules import Field, Table, validate_non_negative
-from minik8s.apimachinery import cron, duration, meta, names
+from minik8s.apimachinery import cron, duration, meta, names, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
-from minik8s.apimachinery.meta import Object, condition_is_true
+from minik8s.apimachinery.meta import condition_is_true
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.apps.workloads import Workload
@@ -35,7 +36,7 @@ _MAX_CRONJOB_NAME = 52
 _CONCURRENCY = Table(Field("concurrencyPolicy", choices=("Allow", "Forbid", "Replace")))
 
 
-def _completions_cell(obj: Object, now: float) -> str:
+def _completions_cell(obj: v1.Job, now: float) -> str:
     spec = obj.get("spec") or {}
     succeeded = (obj.get("status") or {}).get("succeeded", 0)
     if "completions" in spec:
@@ -44,7 +45,7 @@ def _completions_cell(obj: Object, now: float) -> str:
     return f"{succeeded}/1 of {parallel}" if parallel > 1 else f"{succeeded}/1"
 
 
-class JobStrategy(Workload):
+class JobStrategy(Workload[v1.Job]):
     selectable = ("status.successful",)
     field_complaint = 'field label "{}" not supported for Job'
     columns = (
@@ -53,7 +54,7 @@ class JobStrategy(Workload):
         Column("Completions", _completions_cell, description="Succeeded and required pods."),
         Column(
             "Duration",
-            lambda obj, now: _job_duration(obj.get("status") or {}, now),
+            lambda obj, now: _job_duration(obj, now),
             description="How long the Job has run.",
         ),
         AGE,
@@ -62,7 +63,7 @@ class JobStrategy(Workload):
         SELECTOR,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.Job) -> None:
         spec = obj.setdefault("spec", {})
         if "completions" not in spec and "parallelism" not in spec:
             spec["completions"] = 1
@@ -74,15 +75,15 @@ class JobStrategy(Workload):
         if labels and not obj["metadata"].get("labels"):
             obj["metadata"]["labels"] = labels  # shared, so that a new Job gets the generated labels too
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.Job) -> None:
         super().prepare_for_create(obj)
         if not obj["spec"].get("manualSelector"):
             _generate_selector(obj)
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.Job, old: v1.Job | None = None) -> list[str]:
         return super().warnings(obj, old) + (job_spec_warnings(obj["spec"], "spec") if old is None else [])
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.Job) -> list[FieldError]:
         spec = obj["spec"]
         selector = spec.get("selector")
         labels = (spec["template"].get("metadata") or {}).get("labels") or {}
@@ -107,7 +108,7 @@ class JobStrategy(Workload):
                 errors.append(invalid_value("metadata.name", name, detail))
         return errors
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.Job, old: v1.Job) -> list[FieldError]:
         spec = new["spec"]
         old_spec = old["spec"]
         errors = _validate_completions_update(spec, old_spec)
@@ -118,18 +119,21 @@ class JobStrategy(Workload):
             template = _with_resources(template, spec["template"])
         if self.differs(spec["template"], template, "spec.template"):
             errors.append(invalid_value("spec.template", spec["template"], IMMUTABLE))
-        fields = ("completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy")
-        return errors + self.immutable(new, old, *(f"spec.{field}" for field in fields))
+        fields: Final = (
+            "spec.completionMode", "spec.podFailurePolicy", "spec.backoffLimitPerIndex", "spec.managedBy",
+            "spec.successPolicy",
+        )  # fmt: skip
+        return errors + self.immutable(new, old, *fields)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.Job, old: v1.Job) -> list[FieldError]:
         return validate_job_status(new, old)
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: v1.Job) -> dict[str, str]:
         succeeded = (obj.get("status") or {}).get("succeeded", 0)
         return {**super().selectable_fields(obj), "status.successful": str(succeeded)}
 
 
-def _validate_completions_update(spec: Object, old_spec: Object) -> list[FieldError]:
+def _validate_completions_update(spec: v1.JobSpec, old_spec: v1.JobSpec) -> list[FieldError]:
     """Validate a change of ``completions``. Only an indexed Job allows one, together with ``parallelism``."""
     completions = spec.get("completions")
     if completions == old_spec.get("completions"):
@@ -141,16 +145,16 @@ def _validate_completions_update(spec: Object, old_spec: Object) -> list[FieldEr
     return [invalid_value("spec.completions", completions, "can only be modified in tandem with spec.parallelism")]
 
 
-def _is_at_rest(job: Object) -> bool:
+def _is_at_rest(job: v1.Job) -> bool:
     """Return whether a Job is suspended and has no active pods, so that parts of its pod template may change."""
     status = job.get("status") or {}
     has_stopped = not status.get("startTime") or condition_is_true(job, "Suspended")
     return bool(job["spec"].get("suspend")) and has_stopped and not status.get("active")
 
 
-def _with_resources(template: Object, new: Object) -> Object:
+def _with_resources(template: v1.PodTemplateSpec, new: v1.PodTemplateSpec) -> v1.PodTemplateSpec:
     """Return the stored pod ``template`` of a Job with the containers' resources taken from ``new``."""
-    spec = dict(template["spec"])
+    spec = template["spec"].copy()
     for field in ("containers", "initContainers"):
         wanted = (new.get("spec") or {}).get(field) or ()
         stored = spec.get(field) or ()
@@ -160,37 +164,34 @@ def _with_resources(template: Object, new: Object) -> Object:
     return {**template, "spec": spec}
 
 
-_SCHEDULING_FIELDS = ("nodeSelector", "tolerations", "schedulingGates")
+_SCHEDULING_FIELDS: Final = ("nodeSelector", "tolerations", "schedulingGates")
 
 
-def _with_scheduling_directives(template: Object, new: Object) -> Object:
+def _with_scheduling_directives(template: v1.PodTemplateSpec, new: v1.PodTemplateSpec) -> v1.PodTemplateSpec:
     """Return the stored pod ``template`` of a Job with those fields taken from ``new`` that may change while the Job is
     suspended.
 
     They are the node selector, node affinity, tolerations, scheduling gates, labels and annotations.
     """
-    spec = {**template["spec"]}
+    spec = meta.omit(template["spec"], *_SCHEDULING_FIELDS, "affinity")
     new_spec = new.get("spec") or {}
-    for field in _SCHEDULING_FIELDS:
-        spec.pop(field, None)
-        if field in new_spec:
-            spec[field] = new_spec[field]
-    affinity = {k: v for k, v in (spec.pop("affinity", None) or {}).items() if k != "nodeAffinity"}
+    meta.copy_fields(spec, new_spec, *_SCHEDULING_FIELDS)
+    affinity = meta.omit(template["spec"].get("affinity") or {}, "nodeAffinity")
     if "nodeAffinity" in (new_spec.get("affinity") or {}):
         affinity["nodeAffinity"] = new_spec["affinity"]["nodeAffinity"]
     if affinity or new_spec.get("affinity") == {}:
         spec["affinity"] = affinity
 
-    result = dict(template)
-    metadata = {k: v for k, v in (template.get("metadata") or {}).items() if k not in ("labels", "annotations")}
-    metadata |= {k: new["metadata"][k] for k in ("labels", "annotations") if k in (new.get("metadata") or {})}
+    result = template.copy()
+    metadata = meta.omit(template.get("metadata") or {}, "labels", "annotations")
+    meta.copy_fields(metadata, new.get("metadata") or {}, "labels", "annotations")
     if metadata or "metadata" in new:
         result["metadata"] = metadata
     result["spec"] = spec
     return result
 
 
-def default_job_spec(spec: Object) -> None:
+def default_job_spec(spec: v1.JobSpec) -> None:
     """Set the defaults of a Job's spec."""
     spec.setdefault("completionMode", "NonIndexed")
     spec.setdefault("suspend", False)
@@ -198,7 +199,7 @@ def default_job_spec(spec: Object) -> None:
     _default_nested(spec)
 
 
-def _default_nested(spec: Object) -> None:
+def _default_nested(spec: v1.JobSpec) -> None:
     """Set the defaults of the types inside a Job's spec, which a CronJob's template gets too."""
     for rule in (spec.get("podFailurePolicy") or {}).get("rules") or ():
         for pattern in rule.get("onPodConditions") or ():
@@ -206,13 +207,13 @@ def _default_nested(spec: Object) -> None:
     default_template(spec.setdefault("template", {}))
 
 
-def _generated_labels(job: Object) -> dict[str, str]:
+def _generated_labels(job: v1.Job) -> dict[str, str]:
     uid = job["metadata"].get("uid", "")
     name = job["metadata"].get("name", "")
     return {_LEGACY_UID_LABEL: uid, _LEGACY_NAME_LABEL: name, _UID_LABEL: uid, _NAME_LABEL: name}
 
 
-def _validate_generated_selector(job: Object, selector: Object, labels: dict[str, str]) -> list[FieldError]:
+def _validate_generated_selector(job: v1.Job, selector: v1.LabelSelector, labels: dict[str, str]) -> list[FieldError]:
     """Validate that a Job without ``manualSelector`` has the pod template labels generated from its name and UID, and a
     selector that matches them.
     """
@@ -228,7 +229,7 @@ def _validate_generated_selector(job: Object, selector: Object, labels: dict[str
     return errors
 
 
-def _generate_selector(job: Object) -> None:
+def _generate_selector(job: v1.Job) -> None:
     """Add a selector and pod template labels based on the Job's UID, so that no two Jobs share pods. Values that the
     client set are not overwritten, so that validation can reject them.
     """
@@ -240,7 +241,7 @@ def _generate_selector(job: Object) -> None:
         job["metadata"]["labels"] = dict(labels)  # defaulting ran before these labels existed
 
 
-def _job_status(job: Object) -> str:
+def _job_status(job: v1.Job) -> str:
     for condition in ("Complete", "Failed"):
         if meta.condition_is_true(job, condition):
             return condition
@@ -252,7 +253,8 @@ def _job_status(job: Object) -> str:
     return "Running"
 
 
-def _job_duration(status: Object, now: float) -> str:
+def _job_duration(job: v1.Job, now: float) -> str:
+    status = job.get("status") or {}
     if not status.get("startTime"):
         return ""
     end = meta.parse_time(status["completionTime"]) if status.get("completionTime") else now
@@ -264,12 +266,12 @@ def _job_duration(status: Object, now: float) -> str:
 _ZONE_PART = re.compile(r"[A-Za-z.\-_0-9+]{1,14}")
 
 
-def _last_schedule(obj: Object, now: float) -> str:
+def _last_schedule(obj: v1.CronJob, now: float) -> str:
     last = (obj.get("status") or {}).get("lastScheduleTime")
     return duration.age(last, now) if last else "<none>"
 
 
-class CronJobStrategy(Workload):
+class CronJobStrategy(Workload[v1.CronJob]):
     template_path = "spec.jobTemplate.spec.template"
     columns = (
         NAME,
@@ -284,7 +286,7 @@ class CronJobStrategy(Workload):
         SELECTOR._replace(cell=at("spec.jobTemplate.spec.selector", None, selector_cell)),
     )
 
-    def validate(self, obj: Object) -> list[FieldError]:
+    def validate(self, obj: v1.CronJob) -> list[FieldError]:
         """Validate a new CronJob, whose name must leave room for the eleven characters appended to name each Job."""
         name = obj["metadata"].get("name", "")
         errors = super().validate(obj) + _validate_time_zone(obj["spec"], None)
@@ -292,7 +294,7 @@ class CronJobStrategy(Workload):
             errors.append(invalid_value("metadata.name", name, names.max_length(_MAX_CRONJOB_NAME)))
         return errors
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.CronJob, old: v1.CronJob) -> list[FieldError]:
         errors = objectmeta.validate_update(new["metadata"], old["metadata"])
         return (
             errors
@@ -301,7 +303,7 @@ class CronJobStrategy(Workload):
             + self._validate_spec(new)
         )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.CronJob) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("concurrencyPolicy"):
             spec["concurrencyPolicy"] = "Allow"
@@ -310,10 +312,10 @@ class CronJobStrategy(Workload):
         spec.setdefault("failedJobsHistoryLimit", 1)
         _default_nested(spec.setdefault("jobTemplate", {}).setdefault("spec", {}))
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.CronJob) -> list[FieldError]:
         return _validate_schedule(obj["spec"], None) + self._validate_spec(obj)
 
-    def _validate_spec(self, obj: Object) -> list[FieldError]:
+    def _validate_spec(self, obj: v1.CronJob) -> list[FieldError]:
         spec = obj["spec"]
         path = "spec.jobTemplate.spec"
         errors = validate_non_negative(spec, "spec", "startingDeadlineSeconds")
@@ -327,7 +329,7 @@ class CronJobStrategy(Workload):
         return errors + validate_non_negative(spec, "spec", "successfulJobsHistoryLimit", "failedJobsHistoryLimit")
 
 
-def _validate_schedule(spec: Object, old_spec: Object | None) -> list[FieldError]:
+def _validate_schedule(spec: v1.CronJobSpec, old_spec: v1.CronJobSpec | None) -> list[FieldError]:
     schedule = spec.get("schedule", "")
     if not schedule:
         return [required("spec.schedule")]
@@ -345,7 +347,7 @@ def _validate_schedule(spec: Object, old_spec: Object | None) -> list[FieldError
     return errors
 
 
-def _validate_time_zone(spec: Object, old_spec: Object | None) -> list[FieldError]:
+def _validate_time_zone(spec: v1.CronJobSpec, old_spec: v1.CronJobSpec | None) -> list[FieldError]:
     """Validate a CronJob's ``timeZone`` against the IANA database, unless it is unchanged."""
     zone = spec.get("timeZone")
     path = "spec.timeZone"

@@ -8,14 +8,14 @@ from minik8s.api.validation.certificate_rules import (
     validate_signer_domain,
 )
 from minik8s.api.validation.objectmeta import validate_update as validate_metadata_update
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.duration import human
 from minik8s.apimachinery.errors import FieldError
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 
-def _condition(obj: Object, now: float) -> str:
+def _condition(obj: v1.CertificateSigningRequest, now: float) -> str:
     """Format the Condition column, such as ``Approved,Issued``."""
     status = obj.get("status") or {}
     conditions = {condition.get("type") for condition in status.get("conditions") or ()}
@@ -32,12 +32,12 @@ def _condition(obj: Object, now: float) -> str:
     return ",".join(states)
 
 
-def _requested_duration(obj: Object, now: float) -> str:
+def _requested_duration(obj: v1.CertificateSigningRequest, now: float) -> str:
     seconds = (obj.get("spec") or {}).get("expirationSeconds")
     return human(seconds) if seconds is not None else "<none>"
 
 
-class CertificateRequestStrategy(Strategy):
+class CertificateRequestStrategy(Strategy[v1.CertificateSigningRequest]):
     has_status = True
     selectable = ("spec.signerName",)
     columns = (
@@ -53,48 +53,55 @@ class CertificateRequestStrategy(Strategy):
         """Accept any name."""
         return []
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest) -> None:
         super().prepare_for_update(new, old)
         new["spec"] = old.get("spec") or {}
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest) -> None:
         super().prepare_for_status_update(new, old)
         keep_decisions(new, old)
         stamp_conditions(new, old)
 
-    def before_approval_update(self, new: Object, old: Object) -> None:
+    def before_approval_update(self, new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest) -> None:
         self._carry_over(new, old)
         self.prepare_for_approval(new, old)
         self._raise_if_invalid(new, self._update_problems(new, old, decides=True))
 
-    def prepare_for_approval(self, new: Object, old: Object) -> None:
+    def prepare_for_approval(self, new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest) -> None:
         """Reset everything but the conditions to the stored object; ``/approval`` only adds Approved and Denied
         conditions.
         """
         conditions = (new.get("status") or {}).get("conditions")
         new["spec"] = old.get("spec") or {}
-        new["status"] = dict(old.get("status") or {})
+        new["status"] = (old.get("status") or {}).copy()
         if conditions:
             new["status"]["conditions"] = conditions
         else:
             new["status"].pop("conditions", None)
         stamp_conditions(new, old)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.CertificateSigningRequest) -> list[FieldError]:
         return validate_request(obj) + validate_signer_domain(obj.get("spec") or {})
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest) -> list[FieldError]:
         return self._update_problems(new, old)
 
-    def validate_status_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_status_update(
+        self, new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest
+    ) -> list[FieldError]:
         return self._update_problems(new, old, signs=True)
 
     def _update_problems(
-        self, new: Object, old: Object, *, decides: bool = False, signs: bool = False
+        self,
+        new: v1.CertificateSigningRequest,
+        old: v1.CertificateSigningRequest,
+        *,
+        decides: bool = False,
+        signs: bool = False,
     ) -> list[FieldError]:
         errors = validate_request_update(new, old, decides=decides, signs=signs)
         return errors + validate_metadata_update(new["metadata"], old["metadata"])
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: v1.CertificateSigningRequest) -> dict[str, str]:
         signer = (obj.get("spec") or {}).get("signerName", "")
         return {**super().selectable_fields(obj), "spec.signerName": signer}

@@ -9,8 +9,8 @@ from minik8s.api.validation.certificate_rules import (
 )
 from minik8s.api.validation.rules import unchanged
 from minik8s.api.validation.trust_rules import validate_bundle, validate_pod_request, validate_pod_request_status
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import FieldError, invalid_value
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.strategy import NAME, Strategy
 from minik8s.apiserver.registry.templated import labels_cell
@@ -18,11 +18,11 @@ from minik8s.apiserver.registry.templated import labels_cell
 _DAY = 24 * 3600
 
 
-def _signer(obj: Object) -> str:
+def _signer(obj: v1.ClusterTrustBundle) -> str:
     return str((obj.get("spec") or {}).get("signerName", ""))
 
 
-class TrustBundleStrategy(Strategy):
+class TrustBundleStrategy(Strategy[v1.ClusterTrustBundle]):
     allow_unconditional_update = False
     selectable = ("spec.signerName",)
     columns = (
@@ -34,24 +34,24 @@ class TrustBundleStrategy(Strategy):
         ),
     )
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: v1.ClusterTrustBundle) -> dict[str, str]:
         return super().selectable_fields(obj) | {"spec.signerName": _signer(obj)}
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         """Accept any name here; ``rules`` checks that it starts with the signer's name."""
         return []
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ClusterTrustBundle) -> list[FieldError]:
         name = obj["metadata"].get("name", "")
         signer = _signer(obj)
         errors = [invalid_value("metadata.name", name, p) for p in bundle_name_problems(name, signer)] if name else []
         return errors + (validate_signer_name(signer, "spec.signerName") if signer else [])
 
-    def validate(self, obj: Object) -> list[FieldError]:
+    def validate(self, obj: v1.ClusterTrustBundle) -> list[FieldError]:
         errors = super().validate(obj) + validate_signer_domain(obj["spec"])
         return errors + validate_bundle(obj["spec"].get("trustBundle", ""), "spec.trustBundle")
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.ClusterTrustBundle, old: v1.ClusterTrustBundle) -> list[FieldError]:
         spec = new["spec"]
         old_spec = old["spec"]
         errors = unchanged(spec, old_spec, "spec", "signerName")
@@ -60,12 +60,12 @@ class TrustBundleStrategy(Strategy):
         return errors
 
 
-def _state_cell(request: Object, now: float) -> str:
+def _state_cell(request: v1.PodCertificateRequest, now: float) -> str:
     conditions = (request.get("status") or {}).get("conditions") or [{}]
     return str(conditions[-1].get("type", "Pending"))
 
 
-class PodCertificateRequestStrategy(Strategy):
+class PodCertificateRequestStrategy(Strategy[v1.PodCertificateRequest]):
     allow_unconditional_update = False
     has_status = True
     selectable = ("spec.signerName", "spec.podName", "spec.nodeName")
@@ -78,29 +78,29 @@ class PodCertificateRequestStrategy(Strategy):
         Column("State", _state_cell, description="Pending, Issued, Denied or Failed."),
         Column(
             "UnverifiedUserAnnotations",
-            lambda obj, now: labels_cell((obj.get("spec") or {}).get("unverifiedUserAnnotations")),
+            at("spec.unverifiedUserAnnotations", None, labels_cell),
             description="The annotations that the pod passes to the signer.",
         ),
     )
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: v1.PodCertificateRequest) -> dict[str, str]:
         spec = obj.get("spec") or {}
-        spec_fields = {field: spec.get(field.removeprefix("spec."), "") for field in self.selectable}
+        spec_fields = {f"spec.{field}": spec.get(field, "") for field in ("signerName", "podName", "nodeName")}
         return super().selectable_fields(obj) | spec_fields
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.PodCertificateRequest) -> None:
         obj.setdefault("spec", {}).setdefault("maxExpirationSeconds", _DAY)
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.PodCertificateRequest, old: v1.PodCertificateRequest) -> None:
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
         stamp_transition_times(new, old)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.PodCertificateRequest) -> list[FieldError]:
         return validate_pod_request(obj["spec"]) + validate_signer_domain(obj["spec"])
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.PodCertificateRequest, old: v1.PodCertificateRequest) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.immutable(new, old, "spec")
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.PodCertificateRequest, old: v1.PodCertificateRequest) -> list[FieldError]:
         return validate_pod_request_status(new, old)

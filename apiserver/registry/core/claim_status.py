@@ -1,9 +1,8 @@
 """Validation of a PersistentVolumeClaim's status. Upstream: ``ValidatePersistentVolumeClaimStatusUpdate``."""
 
 from minik8s.api.validation.resource_rules import validate_amount
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported
-from minik8s.apimachinery.meta import Object
 
 _RESIZE_STATES = (
     "ControllerResizeInProgress", "ControllerResizeInfeasible", "NodeResizeInProgress", "NodeResizeInfeasible",
@@ -11,7 +10,7 @@ _RESIZE_STATES = (
 )  # fmt: skip
 
 
-def validate_claim_status(status: Object) -> list[FieldError]:
+def validate_claim_status(status: v1.PersistentVolumeClaimStatus) -> list[FieldError]:
     """Validate the sizes and resize states, which kubelets write and quotas count."""
     errors: list[FieldError] = []
     for field in ("capacity", "allocatedResources"):

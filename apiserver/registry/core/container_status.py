@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.security import MAX_ID
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -14,7 +14,6 @@ from minik8s.apimachinery.errors import (
     required,
     too_long,
 )
-from minik8s.apimachinery.meta import Object
 
 _LISTS = {
     "containerStatuses": "containers",
@@ -25,7 +24,7 @@ _HEALTH = ("Healthy", "Unhealthy", "Unknown")
 _MAX_MESSAGE = 1024
 
 
-def validate_container_reports(status: Object, spec: Object) -> Iterator[FieldError]:
+def validate_container_reports(status: v1.PodStatus, spec: v1.PodSpec) -> Iterator[FieldError]:
     for field, spec_field in _LISTS.items():
         containers = {container["name"]: container for container in spec.get(spec_field) or ()}
         for i, reported in enumerate(status.get(field) or ()):
@@ -37,12 +36,12 @@ def validate_container_reports(status: Object, spec: Object) -> Iterator[FieldEr
                     yield forbidden_field(path, "must not be specified in container status")
                     continue
                 for j, resource in enumerate(allocated):
-                    yield from _validate_resource(resource, containers.get(reported.get("name")), f"{path}[{j}]")
+                    yield from _validate_resource(resource, containers.get(reported.get("name", "")), f"{path}[{j}]")
     if "extendedResourceClaimStatus" in status:
         yield from _validate_claim(status["extendedResourceClaimStatus"], spec, "status.extendedResourceClaimStatus")
 
 
-def _validate_user(user: Object, spec: Object, path: str) -> Iterator[FieldError]:
+def _validate_user(user: v1.LinuxContainerUser, spec: v1.PodSpec, path: str) -> Iterator[FieldError]:
     if (spec.get("os") or {}).get("name") == "windows":
         yield forbidden_field(path, "cannot be set for a windows pod")
         return
@@ -52,7 +51,7 @@ def _validate_user(user: Object, spec: Object, path: str) -> Iterator[FieldError
             yield invalid_value(f"{path}.{field}", number, names.between(0, MAX_ID))
 
 
-def _validate_resource(resource: Object, container: Object | None, path: str) -> Iterator[FieldError]:
+def _validate_resource(resource: v1.ResourceStatus, container: v1.Container | None, path: str) -> Iterator[FieldError]:
     name = resource.get("name", "")
     if container is not None and name.startswith("claim:"):
         claims = (container.get("resources") or {}).get("claims") or ()
@@ -76,7 +75,7 @@ def _validate_resource(resource: Object, container: Object | None, path: str) ->
             yield duplicate(f"{path}.resources[{i}].resourceID", device.get("resourceID", ""))
 
 
-def _validate_claim(claim: Object, spec: Object, path: str) -> Iterator[FieldError]:
+def _validate_claim(claim: v1.PodExtendedResourceClaimStatus, spec: v1.PodSpec, path: str) -> Iterator[FieldError]:
     containers = {each["name"]: each for field in ("initContainers", "containers") for each in spec.get(field) or ()}
     fields = ("containerName", "resourceName", "requestName")
     mappings = [tuple(mapping.get(field, "") for field in fields) for mapping in claim.get("requestMappings") or ()]
@@ -102,5 +101,5 @@ def _validate_claim(claim: Object, spec: Object, path: str) -> Iterator[FieldErr
         yield required(f"{path}.resourceClaimName")
 
 
-def _requests(container: Object) -> Object:
+def _requests(container: v1.Container) -> dict[str, str]:
     return (container.get("resources") or {}).get("requests") or {}

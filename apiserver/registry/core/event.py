@@ -1,22 +1,24 @@
 """The strategy of Events, and their conversion between core/v1 (the storage version) and events.k8s.io/v1."""
 
 from dataclasses import replace
-from typing import Any
+from typing import Any, Final, cast
 
-from minik8s.apimachinery import duration, names
+from minik8s.apimachinery import duration, names, v1
 from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.errors import FieldError, invalid, invalid_value, required
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.table import Column
 from minik8s.apiserver.registry.strategy import NAME, Strategy
 
-_FIELDS = (
-    "involvedObject.kind", "involvedObject.namespace", "involvedObject.name", "involvedObject.uid",
-    "involvedObject.apiVersion", "involvedObject.resourceVersion", "involvedObject.fieldPath", "reason",
-    "reportingComponent", "source", "type",
-)  # fmt: skip
-_IMMUTABLE = (
+_INVOLVED_FIELDS: Final = ("kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath")
+_FIELDS: Final = (
+    *(f"involvedObject.{field}" for field in _INVOLVED_FIELDS),
+    "reason",
+    "reportingComponent",
+    "source",
+    "type",
+)
+_IMMUTABLE: Final = (
     "involvedObject", "reason", "message", "source", "firstTimestamp", "lastTimestamp", "count", "type", "eventTime",
     "action", "related", "reportingComponent", "reportingInstance",
 )  # fmt: skip
@@ -32,7 +34,10 @@ _CORE_FIELD_LABELS = {
 }
 
 
-class EventStrategy(Strategy):
+type _AnyEvent = v1.Event | v1.EventsEvent
+
+
+class EventStrategy(Strategy[_AnyEvent]):
     """Serves both API groups. ``self.resource.group`` is empty for core/v1, whose rules are more lenient."""
 
     allow_create_on_update = True
@@ -57,7 +62,7 @@ class EventStrategy(Strategy):
         # In core/v1, upstream applies only the generic name rules.
         return super().validate_name(name, prefix) if self.resource.group else []
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: _AnyEvent) -> list[FieldError]:
         event = to_core(obj)
         involved = event.get("involvedObject") or {}
         namespace = obj["metadata"].get("namespace", "")
@@ -74,14 +79,14 @@ class EventStrategy(Strategy):
             errors += _validate_reporter(event, "reportingController" if self.resource.group else "reportingComponent")
         return errors
 
-    def validate(self, obj: Object) -> list[FieldError]:
+    def validate(self, obj: _AnyEvent) -> list[FieldError]:
         errors = super().validate(obj)
         return errors + _validate_strict_create(to_core(obj)) if self.resource.group else errors
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: _AnyEvent, old: _AnyEvent) -> list[FieldError]:
         return _validate_strict_update(to_core(new), to_core(old)) if self.resource.group else []
 
-    def _raise_if_invalid(self, obj: Object, field_errors: list[FieldError]) -> None:
+    def _raise_if_invalid(self, obj: _AnyEvent, field_errors: list[FieldError]) -> None:
         if field_errors:  # upstream names the core kind in either API group
             raise invalid(replace(self.resource, group=""), obj["metadata"].get("name") or "", field_errors)
 
@@ -90,10 +95,10 @@ class EventStrategy(Strategy):
         label_name = super().check_field_label(label)
         return _CORE_FIELD_LABELS.get(label_name, label_name) if self.resource.group else label_name
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: _AnyEvent) -> dict[str, str]:
         event = to_core(obj)
         involved = event.get("involvedObject") or {}
-        fields = {f: involved.get(f.partition(".")[2], "") for f in _FIELDS if f.startswith("involvedObject.")}
+        fields = {f"involvedObject.{field}": involved.get(field, "") for field in _INVOLVED_FIELDS}
         source = (event.get("source") or {}).get("component") or event.get("reportingComponent", "")
         return {
             **super().selectable_fields(obj),
@@ -104,7 +109,7 @@ class EventStrategy(Strategy):
             "type": event.get("type", ""),
         }
 
-    def cells(self, obj: Object, now: float) -> list[Any]:
+    def cells(self, obj: _AnyEvent, now: float) -> list[Any]:
         event = to_core(obj)
         first = duration.age(event.get("firstTimestamp") or event.get("eventTime"), now)
         last = duration.age(event["lastTimestamp"], now) if event.get("lastTimestamp") else first
@@ -130,14 +135,14 @@ class EventStrategy(Strategy):
         ]
 
 
-def _source_cell(event: Object) -> str:
+def _source_cell(event: v1.Event) -> str:
     source = event.get("source") or {}
     component = source.get("component") or event.get("reportingComponent", "")
     host = source.get("host") or event.get("reportingInstance", "")
     return f"{component}, {host}" if host else component
 
 
-def _validate_reporter(event: Object, reporter_field: str) -> list[FieldError]:
+def _validate_reporter(event: v1.Event, reporter_field: str) -> list[FieldError]:
     """Validate an Event that has an ``eventTime``; it comes from the newer API and must identify its reporter."""
     errors: list[FieldError] = []
     reporter = event.get("reportingComponent", "")
@@ -155,7 +160,7 @@ def _validate_reporter(event: Object, reporter_field: str) -> list[FieldError]:
     return errors
 
 
-def _validate_strict_create(event: Object) -> list[FieldError]:
+def _validate_strict_create(event: v1.Event) -> list[FieldError]:
     """Apply the stricter rules that events.k8s.io has for a new Event."""
     errors = _validate_series(event)
     if not event.get("eventTime"):
@@ -166,7 +171,7 @@ def _validate_strict_create(event: Object) -> list[FieldError]:
     return errors + [invalid_value(field, "", "needs to be unset") for field in deprecated if event.get(field)]
 
 
-def _validate_strict_update(new: Object, old: Object) -> list[FieldError]:
+def _validate_strict_update(new: v1.Event, old: v1.Event) -> list[FieldError]:
     """Validate an update through events.k8s.io, which may change only the metadata and the series."""
     errors = [] if new.get("series") == old.get("series") else _validate_series(new)
     for field in _IMMUTABLE:
@@ -176,7 +181,7 @@ def _validate_strict_update(new: Object, old: Object) -> list[FieldError]:
     return errors
 
 
-def _validate_series(event: Object) -> list[FieldError]:
+def _validate_series(event: v1.Event) -> list[FieldError]:
     series = event.get("series")
     errors: list[FieldError] = []
     if series is not None and series.get("count", 0) < 2:
@@ -201,17 +206,18 @@ _TO_CORE = {
 _TO_EVENTS = {core: new for new, core in _TO_CORE.items()}
 
 
-def to_core(event: Object) -> Object:
+def to_core(event: _AnyEvent) -> v1.Event:
     """Convert an Event to core/v1; one already in that version is returned unchanged."""
     if event.get("apiVersion") != "events.k8s.io/v1":
-        return event
+        return cast(v1.Event, event)
     empty = {"reportingComponent": "", "reportingInstance": ""}
-    return {**empty, **{_TO_CORE.get(k, k): v for k, v in event.items()}, "apiVersion": "v1"}
+    return cast(v1.Event, {**empty, **{_TO_CORE.get(k, k): v for k, v in event.items()}, "apiVersion": "v1"})
 
 
-def to_events(event: Object) -> Object:
+def to_events(event: _AnyEvent) -> v1.EventsEvent:
     """Convert a core/v1 Event to events.k8s.io/v1."""
     if event.get("apiVersion") == "events.k8s.io/v1":
-        return event
+        return cast(v1.EventsEvent, event)
     # Only core/v1 has fields that are serialized when they are empty strings.
-    return {**{_TO_EVENTS.get(k, k): v for k, v in event.items() if v != ""}, "apiVersion": "events.k8s.io/v1"}
+    renamed = {_TO_EVENTS.get(k, k): v for k, v in event.items() if v != ""}
+    return cast(v1.EventsEvent, {**renamed, "apiVersion": "events.k8s.io/v1"})

@@ -8,9 +8,8 @@ from minik8s.api.validation.alpha_annotations import validate_node_annotations
 from minik8s.api.validation.resource_rules import validate_amount
 from minik8s.api.validation.rules import struct
 from minik8s.api.validation.scheduling_rules import validate_taints
-from minik8s.apimachinery import meta
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
@@ -20,7 +19,7 @@ _FEATURE = re.compile(r"[A-Z][a-zA-Z0-9]*(/[a-zA-Z][a-zA-Z0-9]*)*")
 _MAX_FEATURE_LENGTH = 253
 
 
-class NodeStrategy(Strategy):
+class NodeStrategy(Strategy[v1.Node]):
     has_status = True
     selectable = ("spec.unschedulable",)
     columns = (
@@ -63,7 +62,7 @@ class NodeStrategy(Strategy):
         ),
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.Node) -> None:
         spec = obj.setdefault("spec", {})
         status = obj.get("status") or {}
         # ``podCIDR`` and the first of ``podCIDRs`` are one value; the older field wins.
@@ -77,25 +76,25 @@ class NodeStrategy(Strategy):
         if status.get("capacity") and not status.get("allocatable"):
             status["allocatable"] = dict(status["capacity"])
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.Node) -> None:
         """Keep the status of a new Node, because a kubelet registers with it."""
         obj.setdefault("status", {})
-        _drop_dynamic_config(obj, {})
+        _drop_dynamic_config(obj, {"metadata": {}})
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.Node, old: v1.Node) -> None:
         super().prepare_for_update(new, old)
         _drop_dynamic_config(new, old)
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.Node, old: v1.Node) -> None:
         super().prepare_for_status_update(new, old)
         _drop_dynamic_config(new, old)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.Node) -> list[FieldError]:
         spec = obj.get("spec") or {}
         errors = validate_node_annotations(meta.annotations(obj), "metadata.annotations") + _validate_taints(spec)
         return errors + _validate_resources(obj) + _validate_features(obj) + _validate_pod_cidrs(spec)
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.Node, old: v1.Node) -> list[FieldError]:
         spec = new.get("spec") or {}
         old_spec = old.get("spec") or {}
         # Upstream's update validation repeats some of the checks for new objects.
@@ -110,10 +109,10 @@ class NodeStrategy(Strategy):
             errors.append(forbidden_field("spec.externalID", "may not be updated"))
         return errors + _validate_taints(spec)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.Node, old: v1.Node) -> list[FieldError]:
         return self.update_rules(new, old)
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.Node, old: v1.Node | None = None) -> list[str]:
         spec = obj.get("spec") or {}
         warnings = []
         if spec.get("externalID"):
@@ -122,24 +121,25 @@ class NodeStrategy(Strategy):
             warnings += warn_of_cidr(cidr, f"spec.podCIDRs[{i}]")
         return warnings
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: v1.Node) -> dict[str, str]:
         unschedulable = "true" if (obj.get("spec") or {}).get("unschedulable") else "false"
         return {**super().selectable_fields(obj), "spec.unschedulable": unschedulable}
 
 
-def _drop_dynamic_config(new: Object, old: Object) -> None:
+def _drop_dynamic_config(new: v1.Node, old: v1.Node) -> None:
     """Drop the fields of dynamic kubelet configuration, which upstream has removed, unless the Node has them."""
-    for part, field in (("spec", "configSource"), ("status", "config")):
-        if field not in (old.get(part) or {}):
-            (new.get(part) or {}).pop(field, None)
+    if "configSource" not in (old.get("spec") or {}):
+        (new.get("spec") or {}).pop("configSource", None)
+    if "config" not in (old.get("status") or {}):
+        (new.get("status") or {}).pop("config", None)
 
 
-def _validate_taints(spec: Object) -> list[FieldError]:
+def _validate_taints(spec: v1.NodeSpec) -> list[FieldError]:
     """Validate a Node's taints. As upstream, errors are reported under ``metadata.taints``."""
     return validate_taints(spec.get("taints") or [], "metadata.taints")
 
 
-def _validate_resources(node: Object) -> list[FieldError]:
+def _validate_resources(node: v1.Node) -> list[FieldError]:
     status = node.get("status") or {}
     errors: list[FieldError] = []
     for field in ("capacity", "allocatable"):
@@ -148,7 +148,7 @@ def _validate_resources(node: Object) -> list[FieldError]:
     return errors
 
 
-def _validate_features(node: Object) -> list[FieldError]:
+def _validate_features(node: v1.Node) -> list[FieldError]:
     """Validate a Node's ``declaredFeatures``, which are distinct and sorted."""
     features = (node.get("status") or {}).get("declaredFeatures") or ()
     errors: list[FieldError] = []
@@ -164,7 +164,7 @@ def _validate_features(node: Object) -> list[FieldError]:
     return errors
 
 
-def _validate_pod_cidrs(spec: Object) -> list[FieldError]:
+def _validate_pod_cidrs(spec: v1.NodeSpec) -> list[FieldError]:
     cidrs = spec.get("podCIDRs") or []
     errors: list[FieldError] = []
     for i, cidr in enumerate(cidrs):
@@ -176,7 +176,7 @@ def _validate_pod_cidrs(spec: Object) -> list[FieldError]:
     return errors
 
 
-def _validate_addresses(status: Object) -> list[FieldError]:
+def _validate_addresses(status: v1.NodeStatus) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[tuple[str, str]] = set()
     for i, address in enumerate(status.get("addresses") or ()):
@@ -188,7 +188,7 @@ def _validate_addresses(status: Object) -> list[FieldError]:
     return errors
 
 
-def _status_cell(node: Object) -> str:
+def _status_cell(node: v1.Node) -> str:
     ready = meta.get_condition(node, "Ready")
     status = "Unknown"
     if ready is not None:
@@ -196,7 +196,7 @@ def _status_cell(node: Object) -> str:
     return status + (",SchedulingDisabled" if (node.get("spec") or {}).get("unschedulable") else "")
 
 
-def roles(node: Object) -> list[str]:
+def roles(node: v1.Node) -> list[str]:
     """Return the roles in a node's labels, sorted."""
     role_names = set()
     for key, value in meta.labels(node).items():
@@ -207,6 +207,6 @@ def roles(node: Object) -> list[str]:
     return sorted(role_names - {""})
 
 
-def _address_cell(node: Object, kind: str) -> str:
+def _address_cell(node: v1.Node, kind: str) -> str:
     addresses = (node.get("status") or {}).get("addresses") or ()
     return next((a.get("address", "") for a in addresses if a.get("type") == kind), "<none>")

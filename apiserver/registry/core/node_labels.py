@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 
 #: Each beta label with the label that replaced it.
 REPLACEMENTS = {
@@ -24,13 +24,13 @@ DEPRECATIONS = {
 }
 
 
-def selector_warnings(selector: Object | None, path: str) -> Iterator[str]:
+def selector_warnings(selector: v1.NodeSelector | None, path: str) -> Iterator[str]:
     """Yield a warning for each deprecated label in a node selector's terms."""
     for i, term in enumerate((selector or {}).get("nodeSelectorTerms") or ()):
         yield from term_warnings(term, f"{path}.nodeSelectorTerms[{i}]")
 
 
-def term_warnings(term: Object, path: str) -> Iterator[str]:
+def term_warnings(term: v1.NodeSelectorTerm, path: str) -> Iterator[str]:
     for i, expression in enumerate(term.get("matchExpressions") or ()):
         if (key := expression.get("key", "")) in DEPRECATIONS:
             yield f"{path}.matchExpressions[{i}].key: {key} is {DEPRECATIONS[key]}"

@@ -4,11 +4,13 @@ import copy
 import posixpath
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from minik8s.api.poddefaults import default_network_volume, round_resources
 from minik8s.api.validation.objectmeta import IMMUTABLE
 from minik8s.api.validation.pvc_rules import (
     VOLUME_MODES,
+    as_reference,
     normalize_data_sources,
     validate_access_modes,
     validate_claim_spec,
@@ -16,7 +18,7 @@ from minik8s.api.validation.pvc_rules import (
 from minik8s.api.validation.rules import Field, Table, unchanged
 from minik8s.api.validation.scheduling_rules import validate_node_selector
 from minik8s.api.validation.volumes import ONE_TYPE, validate_csi_driver_name, validate_no_backsteps, validate_source
-from minik8s.apimachinery import names, quantity
+from minik8s.apimachinery import meta, names, quantity, v1
 from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.errors import (
     FieldError,
@@ -25,7 +27,7 @@ from minik8s.apimachinery.errors import (
     not_supported,
     required,
 )
-from minik8s.apimachinery.meta import Object, now_rfc3339
+from minik8s.apimachinery.meta import now_rfc3339
 from minik8s.apimachinery.table import Cell, Column, at
 from minik8s.apiserver.registry.core.claim_status import validate_claim_status
 from minik8s.apiserver.registry.core.node_labels import REPLACEMENTS, selector_warnings
@@ -62,20 +64,20 @@ def _modes_cell(modes: Sequence[str]) -> str:
     return ",".join(short for mode, short in _SHORT_MODES if mode in modes)
 
 
-def _phase_cell(obj: Object, now: float) -> str:
+def _phase_cell(obj: v1.PersistentVolume | v1.PersistentVolumeClaim, now: float) -> str:
     return "Terminating" if obj["metadata"].get("deletionTimestamp") else (obj.get("status") or {}).get("phase", "")
 
 
-def _class_cell(obj: Object, now: float) -> str:
+def _class_cell(obj: v1.PersistentVolume | v1.PersistentVolumeClaim, now: float) -> str:
     annotated = (obj["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION)
     return annotated if annotated is not None else (obj.get("spec") or {}).get("storageClassName", "")
 
 
-def _claim_cell(claim: Object) -> str:
+def _claim_cell(claim: v1.ObjectReference) -> str:
     return f"{claim.get('namespace', '')}/{claim.get('name', '')}" if claim else ""
 
 
-def _annotation_warnings(obj: Object, *keys: str) -> list[str]:
+def _annotation_warnings(obj: v1.PersistentVolume | v1.PersistentVolumeClaim, *keys: str) -> list[str]:
     annotations = obj["metadata"].get("annotations") or {}
     return [f"metadata.annotations[{key}]: {_DEPRECATED_ANNOTATIONS[key]}" for key in keys if key in annotations]
 
@@ -87,7 +89,7 @@ def _if_bound(cell: Cell) -> Cell:
 # --- PersistentVolumeClaim --------------------------------------------------------------------------------------
 
 
-class PersistentVolumeClaimStrategy(Strategy):
+class PersistentVolumeClaimStrategy(Strategy[v1.PersistentVolumeClaim]):
     has_status = True
     columns = (
         NAME,
@@ -105,16 +107,16 @@ class PersistentVolumeClaimStrategy(Strategy):
         _VOLUME_MODE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.PersistentVolumeClaim) -> None:
         obj.setdefault("spec", {}).setdefault("volumeMode", "Filesystem")
         obj.setdefault("status", {}).setdefault("phase", "Pending")
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.PersistentVolumeClaim) -> None:
         obj["status"] = {"phase": "Pending"}
         _drop_cross_namespace_source(obj["spec"])
         normalize_data_sources(obj["spec"])
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim) -> None:
         super().prepare_for_update(new, old)
         spec = new["spec"]
         if spec != old["spec"]:
@@ -122,20 +124,20 @@ class PersistentVolumeClaimStrategy(Strategy):
                 _drop_cross_namespace_source(spec)
             if "dataSource" in spec and old["spec"].keys() & {"dataSource", "dataSourceRef"}:
                 # A client that does not know dataSourceRef keeps the source, of whatever kind.
-                spec.setdefault("dataSourceRef", dict(spec["dataSource"]))
+                spec.setdefault("dataSourceRef", as_reference(spec["dataSource"]))
             normalize_data_sources(spec)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.PersistentVolumeClaim) -> list[FieldError]:
         return validate_claim_spec(obj["spec"], "spec")
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim) -> list[FieldError]:
         """Validate an update of a PersistentVolumeClaim's spec, which is immutable with these exceptions:
 
         - ``volumeName`` and ``storageClassName`` may be set if they were unset.
         - Once the claim is bound, its storage request and ``volumeAttributesClassName`` may change.
         """
-        spec = dict(new["spec"])
-        old_spec = dict(old["spec"])
+        spec = new["spec"].copy()
+        old_spec = old["spec"].copy()
         if spec != old_spec:
             normalize_data_sources(old_spec)  # stored by <= 0.6.0: without this defaulting
         errors = _validate_class_annotation_update(new, old)
@@ -168,20 +170,20 @@ class PersistentVolumeClaimStrategy(Strategy):
         errors += unchanged(new["spec"], old_spec, "", "volumeMode")
         return errors + _validate_attributes_class_update(new, old)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim) -> list[FieldError]:
         return validate_claim_status(new.get("status") or {})
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim | None = None) -> list[str]:
         return [*_annotation_warnings(obj, _CLASS_ANNOTATION), *claim_warnings(obj["spec"], "spec")]
 
 
-def _drop_cross_namespace_source(spec: Object) -> None:
+def _drop_cross_namespace_source(spec: v1.PersistentVolumeClaimSpec) -> None:
     """Drop a ``dataSourceRef`` with a namespace, because the gate CrossNamespaceVolumeDataSource is off."""
     if (spec.get("dataSourceRef") or {}).get("namespace"):
         del spec["dataSourceRef"]
 
 
-def _validate_attributes_class_update(new: Object, old: Object) -> list[FieldError]:
+def _validate_attributes_class_update(new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim) -> list[FieldError]:
     """Reject the removal of a claim's VolumeAttributesClass once its volume has one."""
     name = new["spec"].get("volumeAttributesClassName")
     is_removed = not name and name != old["spec"].get("volumeAttributesClassName")
@@ -192,11 +194,11 @@ def _validate_attributes_class_update(new: Object, old: Object) -> list[FieldErr
     return [forbidden_field("spec.volumeAttributesClassName", detail)]
 
 
-def _requested_storage(spec: Object) -> str | None:
+def _requested_storage(spec: v1.PersistentVolumeClaimSpec) -> str | None:
     return ((spec.get("resources") or {}).get("requests") or {}).get("storage")
 
 
-def _validate_class_annotation_update(new: Object, old: Object) -> list[FieldError]:
+def _validate_class_annotation_update(new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim) -> list[FieldError]:
     """Reject changes to the legacy storage class annotation, unless an equal ``storageClassName`` replaces it."""
     name = (new["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION, "")
     old_name = (old["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION, "")
@@ -206,14 +208,15 @@ def _validate_class_annotation_update(new: Object, old: Object) -> list[FieldErr
     return [invalid_value(f"metadata.annotations.{_CLASS_ANNOTATION}", name, IMMUTABLE)]
 
 
-def _with_storage(resources: Object, amount: str | None) -> Object:
-    return {**resources, "requests": {**resources["requests"], "storage": amount}}
+def _with_storage(resources: v1.VolumeResourceRequirements, amount: str | None) -> v1.VolumeResourceRequirements:
+    requests = resources["requests"] | {"storage": amount}
+    return {**resources, "requests": {name: value for name, value in requests.items() if value is not None}}
 
 
 # --- PersistentVolume -------------------------------------------------------------------------------------------
 
 #: In upstream's order, which is not that of a pod's volumes.
-_VOLUME_SOURCES = (
+_VOLUME_SOURCES: Final = (
     "hostPath", "gcePersistentDisk", "awsElasticBlockStore", "glusterfs", "flocker", "nfs", "rbd", "quobyte", "cephfs",
     "iscsi", "cinder", "fc", "flexVolume", "azureFile", "vsphereVolume", "photonPersistentDisk", "portworxVolume",
     "azureDisk", "scaleIO", "local", "storageos", "csi",
@@ -221,11 +224,11 @@ _VOLUME_SOURCES = (
 _MAX_ISCSI_INTERFACE = 64
 
 
-def _validate_secret_namespace(source: Object, path: str) -> list[FieldError]:
+def _validate_secret_namespace(source: v1.AzureFilePersistentVolumeSource, path: str) -> list[FieldError]:
     return [required(f"{path}.secretNamespace")] if source.get("secretNamespace") == "" else []
 
 
-def _validate_iscsi_interface(volume: Object) -> list[FieldError]:
+def _validate_iscsi_interface(volume: v1.PersistentVolume) -> list[FieldError]:
     """Validate the length of the interface name that an iSCSI volume with its own initiator gets."""
     source = volume["spec"].get("iscsi") or {}
     portal = source.get("targetPortal", "")
@@ -248,15 +251,13 @@ _PERSISTENT_SOURCES = Table(
         for kind in ("cinder", "storageos")
     ),
 )
-_NON_SOURCE_FIELDS = frozenset(
-    (
-        "capacity", "accessModes", "claimRef", "persistentVolumeReclaimPolicy", "storageClassName", "mountOptions",
-        "volumeMode", "nodeAffinity", "volumeAttributesClassName",
-    )
+_NON_SOURCE_FIELDS: Final = (
+    "capacity", "accessModes", "claimRef", "persistentVolumeReclaimPolicy", "storageClassName", "mountOptions",
+    "volumeMode", "nodeAffinity", "volumeAttributesClassName",
 )  # fmt: skip
 
 
-def _validate_volume_source(spec: Object) -> list[FieldError]:
+def _validate_volume_source(spec: v1.PersistentVolumeSpec) -> list[FieldError]:
     kinds = [other for other in _VOLUME_SOURCES if other in spec]
     if not kinds:
         return [required("spec", "must specify a volume type")]
@@ -288,15 +289,17 @@ _CSI = Table(
 )
 
 
-def _without_added_expand_secret(spec: Object, old_spec: Object) -> Object:
+def _without_added_expand_secret(
+    spec: v1.PersistentVolumeSpec, old_spec: v1.PersistentVolumeSpec
+) -> v1.PersistentVolumeSpec:
     """Return the spec without a newly added ``controllerExpandSecretRef``, which may be set after creation."""
-    field = "controllerExpandSecretRef"
+    field: Final = "controllerExpandSecretRef"
     if field not in (spec.get("csi") or {}) or "csi" not in old_spec or field in old_spec["csi"]:
         return spec
-    return {**spec, "csi": {k: v for k, v in spec["csi"].items() if k != field}}
+    return {**spec, "csi": meta.omit(spec["csi"], field)}
 
 
-def _validate_attributes_class(spec: Object) -> list[FieldError]:
+def _validate_attributes_class(spec: v1.PersistentVolumeSpec) -> list[FieldError]:
     if "volumeAttributesClassName" not in spec:
         return []
     errors = _ATTRIBUTES_CLASS_NAME(spec, "spec")
@@ -305,7 +308,9 @@ def _validate_attributes_class(spec: Object) -> list[FieldError]:
     return errors
 
 
-def _validate_node_affinity_update(affinity: Object | None, old_affinity: Object) -> list[FieldError]:
+def _validate_node_affinity_update(
+    affinity: v1.VolumeNodeAffinity | None, old_affinity: v1.VolumeNodeAffinity
+) -> list[FieldError]:
     """Reject any change of a volume's node affinity but that of a beta label to its replacement."""
     expected = copy.deepcopy(old_affinity)
     for old, new in zip(_requirements(expected), _requirements(affinity or {}), strict=False):
@@ -316,7 +321,7 @@ def _validate_node_affinity_update(affinity: Object | None, old_affinity: Object
     return [invalid_value("nodeAffinity", affinity, f"{IMMUTABLE}, except for updating from beta label to GA")]
 
 
-def _requirements(affinity: Object) -> list[Object]:
+def _requirements(affinity: v1.VolumeNodeAffinity) -> list[v1.NodeSelectorRequirement]:
     terms = (affinity.get("required") or {}).get("nodeSelectorTerms") or ()
     return [requirement for term in terms for requirement in term.get("matchExpressions") or ()]
 
@@ -327,7 +332,7 @@ _ATTRIBUTES_CLASS_NAME = Table(
 _RECLAIM = Table(Field("persistentVolumeReclaimPolicy", choices=("Delete", "Recycle", "Retain")))
 
 
-class PersistentVolumeStrategy(Strategy):
+class PersistentVolumeStrategy(Strategy[v1.PersistentVolume]):
     has_status = True
     selectable = ("name",)
     field_complaint = None
@@ -349,7 +354,7 @@ class PersistentVolumeStrategy(Strategy):
         _VOLUME_MODE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.PersistentVolume) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("persistentVolumeReclaimPolicy"):
             spec["persistentVolumeReclaimPolicy"] = "Retain"
@@ -361,21 +366,21 @@ class PersistentVolumeStrategy(Strategy):
             round_resources(amounts)
         obj.setdefault("status", {}).setdefault("phase", "Pending")
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.PersistentVolume) -> None:
         obj["status"] = {"phase": "Pending", "lastPhaseTransitionTime": now_rfc3339()}
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.PersistentVolume, old: v1.PersistentVolume) -> None:
         """Set ``lastPhaseTransitionTime`` when the phase changes, unless the client did."""
         super().prepare_for_status_update(new, old)
         status = new["status"]
         old_status = old["status"]
-        field = "lastPhaseTransitionTime"
+        field: Final = "lastPhaseTransitionTime"
         if status["phase"] != old_status["phase"] and status.get(field) in (None, old_status.get(field)):
             status[field] = now_rfc3339()
         elif field in old_status:
             status.setdefault(field, old_status[field])
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.PersistentVolume, old: v1.PersistentVolume | None = None) -> list[str]:
         spec = obj["spec"]
         warnings = _annotation_warnings(obj, _CLASS_ANNOTATION, _OPTIONS_ANNOTATION)
         if spec.get("persistentVolumeReclaimPolicy") == "Recycle":
@@ -386,7 +391,7 @@ class PersistentVolumeStrategy(Strategy):
         warnings += selector_warnings((spec.get("nodeAffinity") or {}).get("required"), "spec.nodeAffinity.required")
         return [*warnings, *plugin_warnings(spec, "spec")]
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.PersistentVolume) -> list[FieldError]:
         spec = obj["spec"]
         errors = [] if spec.get("accessModes") else [required("spec.accessModes")]
         errors += validate_access_modes(spec.get("accessModes"), "spec.accessModes")
@@ -410,22 +415,20 @@ class PersistentVolumeStrategy(Strategy):
         if is_root and spec["persistentVolumeReclaimPolicy"] == "Recycle":
             detail = "may not be 'recycle' for a hostPath mount of '/'"
             errors.append(forbidden_field("spec.persistentVolumeReclaimPolicy", detail))
-        if name := spec.get("storageClassName"):
-            for problem in names.dns1123_subdomain(name):
-                errors.append(invalid_value("spec.storageClassName", name, problem))
+        if class_name := spec.get("storageClassName"):
+            for problem in names.dns1123_subdomain(class_name):
+                errors.append(invalid_value("spec.storageClassName", class_name, problem))
         if spec.get("volumeMode", "Filesystem") not in VOLUME_MODES:
             errors.append(not_supported("spec.volumeMode", spec["volumeMode"], VOLUME_MODES))
         return errors + _validate_attributes_class(spec)
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.PersistentVolume, old: v1.PersistentVolume) -> list[FieldError]:
         spec = new["spec"]
         old_spec = copy.deepcopy(old["spec"])
         default_network_volume(old_spec)  # stored by <= 0.6.0: without these defaults
         errors: list[FieldError] = []
-        source_fields = (spec.keys() | old_spec.keys()) - _NON_SOURCE_FIELDS
-        comparable = _without_added_expand_secret(spec, old_spec)
-        source = {field: comparable[field] for field in source_fields if field in comparable}
-        old_source = {field: old_spec[field] for field in source_fields if field in old_spec}
+        source = meta.omit(_without_added_expand_secret(spec, old_spec), *_NON_SOURCE_FIELDS)
+        old_source = meta.omit(old_spec, *_NON_SOURCE_FIELDS)
         if self.differs(source, old_source, "spec"):
             detail = f"spec.persistentvolumesource is immutable after creation\n{diff(old_source, source, 'spec')}"
             errors.append(forbidden_field("spec.persistentvolumesource", detail))
@@ -441,7 +444,7 @@ class PersistentVolumeStrategy(Strategy):
         return "metadata.name" if label == "name" else super().check_field_label(label)
 
 
-def validate_inline_volume(spec: Object, path: str) -> list[FieldError]:
+def validate_inline_volume(spec: v1.PersistentVolumeSpec, path: str) -> list[FieldError]:
     """Validate the volume's spec in a VolumeAttachment, which may have only some of its fields."""
     errors = [] if spec.get("accessModes") else [required("spec.accessModes")]
     errors += validate_access_modes(spec.get("accessModes"), "spec.accessModes")

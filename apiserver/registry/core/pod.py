@@ -1,7 +1,7 @@
 """The strategy of Pods, including their row in ``kubectl get pods``. Upstream: ``pkg/registry/core/pod``."""
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Final
 
 from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.api.poddefaults import default_pod, default_pod_level_resources
@@ -9,9 +9,8 @@ from minik8s.api.podresources import qos_class
 from minik8s.api.validation import objectmeta
 from minik8s.api.validation.address_rules import warn_of_ip
 from minik8s.api.validation.pod_rules import validate_new_pod, validate_pod
-from minik8s.apimachinery import duration, meta
+from minik8s.apimachinery import duration, meta, v1
 from minik8s.apimachinery.errors import FieldError
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column
 from minik8s.apiserver.migrations import keep_stored_pod_defaults, validate_unless_controlled
 from minik8s.apiserver.registry.core.apparmor import apparmor_warnings, set_profiles
@@ -59,7 +58,7 @@ _COLUMNS = (
 )
 
 
-class PodStrategy(Strategy):
+class PodStrategy(Strategy[v1.Pod]):
     columns = _COLUMNS
     has_status = True
     has_generation = True
@@ -75,13 +74,13 @@ class PodStrategy(Strategy):
         "status.nominatedNodeName",
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.Pod) -> None:
         default_pod(obj)
 
-    def keep_stored_defaults(self, new: Object, old: Object) -> None:
+    def keep_stored_defaults(self, new: v1.Pod, old: v1.Pod) -> None:
         keep_stored_pod_defaults(new.get("spec") or {}, old["spec"])
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.Pod) -> None:
         obj["metadata"]["generation"] = 1
         merge_label_keys(obj)
         set_profiles(obj)
@@ -99,19 +98,15 @@ class PodStrategy(Strategy):
                 }
             ]
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.Pod, old: v1.Pod) -> None:
         if "resources" in old["spec"]:  # a client that predates the field drops it
             new["spec"].setdefault("resources", old["spec"]["resources"])
         super().prepare_for_update(new, old)
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.Pod, old: v1.Pod) -> None:
         super().prepare_for_status_update(new, old)
         # A status update may not change the deletion timestamp or the owners.
-        for field in ("deletionTimestamp", "ownerReferences"):
-            if field in old["metadata"]:
-                new["metadata"][field] = old["metadata"][field]
-            else:
-                new["metadata"].pop(field, None)
+        meta.copy_fields(new["metadata"], old["metadata"], "deletionTimestamp", "ownerReferences")
         status = new.setdefault("status", {})
         status.setdefault("qosClass", (old.get("status") or {}).get("qosClass") or qos_class(new["spec"]))
         _keep_observed_generations(status, old.get("status") or {})
@@ -121,20 +116,20 @@ class PodStrategy(Strategy):
         elif status.get("podIPs") and not status.get("podIP"):
             status["podIP"] = addresses[0].get("ip", "")
 
-    def before_ephemeral_containers_update(self, new: Object, old: Object) -> None:
+    def before_ephemeral_containers_update(self, new: v1.Pod, old: v1.Pod) -> None:
         """Prepare and validate an update of ``/ephemeralcontainers``, which ``kubectl debug`` sends."""
         self._before_subresource(new, old, keep_all_but_ephemeral_containers, validate_ephemeral_containers_update)
 
-    def before_resize(self, new: Object, old: Object) -> None:
+    def before_resize(self, new: v1.Pod, old: v1.Pod) -> None:
         """Prepare and validate an update of ``/resize``, which changes the resources of running containers."""
         self._before_subresource(new, old, keep_all_but_resources, validate_resize)
 
     def _before_subresource(
         self,
-        new: Object,
-        old: Object,
-        reset_other_fields: Callable[[Object, Object], None],
-        validate: Callable[[Object, Object], list[FieldError]],
+        new: v1.Pod,
+        old: v1.Pod,
+        reset_other_fields: Callable[[v1.Pod, v1.Pod], None],
+        validate: Callable[[v1.Pod, v1.Pod], list[FieldError]],
     ) -> None:
         self._carry_over(new, old)
         reset_other_fields(new, old)
@@ -143,41 +138,41 @@ class PodStrategy(Strategy):
         field_errors = objectmeta.validate_update(new["metadata"], old["metadata"]) + validate(new, old)
         self._raise_if_invalid(new, self._without_stored_errors(field_errors, new, old))
 
-    def validate(self, obj: Object) -> list[FieldError]:
+    def validate(self, obj: v1.Pod) -> list[FieldError]:
         return super().validate(obj) + validate_new_pod(obj)
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.Pod, old: v1.Pod) -> list[FieldError]:
         if new["spec"] == old["spec"] and meta.annotations(new) == meta.annotations(old):
             return objectmeta.validate_update(new["metadata"], old["metadata"])  # the rest could only be stored faults
         return super().validate_update(new, old)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.Pod) -> list[FieldError]:
         return validate_pod(obj) + validate_unless_controlled(obj, obj, "")
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.Pod, old: v1.Pod) -> list[FieldError]:
         return validate_pod_update(new, old)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.Pod, old: v1.Pod) -> list[FieldError]:
         return validate_pod_status(new, old)
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.Pod, old: v1.Pod | None = None) -> list[str]:
         """Return warnings for a new pod; updates get none, because most of a pod is immutable."""
         if old:
             return []
         warnings = name_warnings(obj, "the Pod's hostname") + pod_warnings(obj.get("spec") or {}, "spec")
         return warnings + annotation_warnings(obj, "metadata")
 
-    def status_warnings(self, obj: Object) -> list[str]:
+    def status_warnings(self, obj: v1.Pod) -> list[str]:
         warnings = []
         for field in ("podIPs", "hostIPs"):
             for i, address in enumerate(obj["status"].get(field) or ()):
                 warnings += warn_of_ip(address.get("ip", ""), f"status.{field}[{i}].ip")
         return warnings
 
-    def preparation_warnings(self, obj: Object) -> list[str]:
+    def preparation_warnings(self, obj: v1.Pod) -> list[str]:
         return apparmor_warnings(obj, "metadata")
 
-    def grace_period(self, obj: Object, requested: int | None) -> int | None:
+    def grace_period(self, obj: v1.Pod, requested: int | None) -> int | None:
         """Return the deletion grace period: the requested one, else the pod's own; zero if the pod is unscheduled or
         finished.
         """
@@ -193,7 +188,7 @@ class PodStrategy(Strategy):
             return "spec.nodeName"
         return super().check_field_label(label)
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: v1.Pod) -> dict[str, str]:
         metadata = obj["metadata"]
         spec = obj.get("spec") or {}
         status = obj.get("status") or {}
@@ -212,7 +207,7 @@ class PodStrategy(Strategy):
             "status.nominatedNodeName": status.get("nominatedNodeName", ""),
         }
 
-    def cells(self, obj: Object, now: float) -> list[Any]:
+    def cells(self, obj: v1.Pod, now: float) -> list[Any]:
         spec = obj.get("spec") or {}
         status = obj.get("status") or {}
         ready, total, reason, restarts = _summary(obj, now)
@@ -229,13 +224,13 @@ class PodStrategy(Strategy):
             _readiness_gates(obj),
         ]
 
-    def row_conditions(self, obj: Object) -> Sequence[Object]:
+    def row_conditions(self, obj: v1.Pod) -> Sequence[v1.Condition]:
         return _COMPLETED_CONDITIONS.get((obj.get("status") or {}).get("phase", ""), ())
 
 
-def _keep_observed_generations(status: Object, old_status: Object) -> None:
+def _keep_observed_generations(status: v1.PodStatus, old_status: v1.PodStatus) -> None:
     """Restore each ``observedGeneration`` that a client dropped because it predates the field."""
-    field = "observedGeneration"
+    field: Final = "observedGeneration"
     if field in old_status:
         status.setdefault(field, old_status[field])
     generations = {old.get("type"): old[field] for old in old_status.get("conditions") or () if field in old}
@@ -244,7 +239,7 @@ def _keep_observed_generations(status: Object, old_status: Object) -> None:
             condition.setdefault(field, generations[condition.get("type")])
 
 
-_COMPLETED_CONDITIONS = {
+_COMPLETED_CONDITIONS: dict[str, tuple[v1.Condition]] = {
     phase: ({"type": "Completed", "status": "True", "reason": phase, "message": message},)
     for phase, message in (("Succeeded", "The pod has completed successfully."), ("Failed", "The pod failed."))
 }
@@ -253,7 +248,7 @@ _COMPLETED_CONDITIONS = {
 # --- printing ---------------------------------------------------------------------------------------------------
 
 
-def _summary(pod: Object, now: float) -> tuple[int, int, str, str]:
+def _summary(pod: v1.Pod, now: float) -> tuple[int, int, str, str]:
     """Return the ready count, container count, STATUS and RESTARTS of a pod, like upstream's ``printPod``."""
     spec = pod.get("spec") or {}
     status = pod.get("status") or {}
@@ -282,7 +277,7 @@ def _summary(pod: Object, now: float) -> tuple[int, int, str, str]:
     return ready, total, reason, _restarts_cell(reached, now)
 
 
-def _pod_reason(status: Object) -> str:
+def _pod_reason(status: v1.PodStatus) -> str:
     """Return the STATUS of a pod whose containers give no reason of their own."""
     for condition in status.get("conditions") or ():
         if condition.get("type") == "PodScheduled" and condition.get("reason") == "SchedulingGated":
@@ -290,7 +285,7 @@ def _pod_reason(status: Object) -> str:
     return status.get("reason") or status.get("phase", "")
 
 
-def _init_progress(status: Object, sidecars: set[str], count: int) -> tuple[list[Object], int, str]:
+def _init_progress(status: v1.PodStatus, sidecars: set[str], count: int) -> tuple[list[v1.ContainerStatus], int, str]:
     """Follow the init containers up to the first that blocks the pod.
 
     Return the statuses up to and including that one, the number of ready sidecars among them, and the STATUS that it
@@ -310,7 +305,7 @@ def _init_progress(status: Object, sidecars: set[str], count: int) -> tuple[list
     return reached, ready, ""
 
 
-def _container_progress(containers: Sequence[Object]) -> tuple[int, str]:
+def _container_progress(containers: Sequence[v1.ContainerStatus]) -> tuple[int, str]:
     """Return how many containers are running and ready, and the first reason why one is waiting or terminated."""
     running = 0
     first_reason = ""
@@ -323,18 +318,18 @@ def _container_progress(containers: Sequence[Object]) -> tuple[int, str]:
     return running, first_reason
 
 
-def _restarts_cell(containers: list[Object], now: float) -> str:
+def _restarts_cell(containers: list[v1.ContainerStatus], now: float) -> str:
     restarts = sum(container.get("restartCount", 0) for container in containers)
     last_restart = max(map(_last_finish, containers)) if restarts else ""
     return f"{restarts} ({duration.age(last_restart, now)} ago)" if last_restart else str(restarts)
 
 
-def _last_finish(container: Object) -> str:
+def _last_finish(container: v1.ContainerStatus) -> str:
     """Return when the container's previous run ended, as an RFC 3339 string that sorts by time."""
     return ((container.get("lastState") or {}).get("terminated") or {}).get("finishedAt") or ""
 
 
-def _state_reason(state: Object) -> str:
+def _state_reason(state: v1.ContainerState) -> str:
     waiting = state.get("waiting")
     terminated = state.get("terminated")
     if waiting is not None and waiting.get("reason"):
@@ -348,7 +343,7 @@ def _state_reason(state: Object) -> str:
     return f"ExitCode:{terminated.get('exitCode', 0)}"
 
 
-def _init_reason(state: Object, index: int, count: int) -> str:
+def _init_reason(state: v1.ContainerState, index: int, count: int) -> str:
     if state.get("terminated") is not None:
         return "Init:" + _state_reason({"terminated": state["terminated"]})
     waiting = (state.get("waiting") or {}).get("reason")
@@ -357,7 +352,7 @@ def _init_reason(state: Object, index: int, count: int) -> str:
     return f"Init:{index}/{count}"
 
 
-def _readiness_gates(pod: Object) -> str:
+def _readiness_gates(pod: v1.Pod) -> str:
     gates = (pod.get("spec") or {}).get("readinessGates") or []
     if not gates:
         return "<none>"

@@ -4,10 +4,10 @@ their label selectors. Upstream: ``mutatePodAffinity`` and ``mutateTopologySprea
 
 from collections.abc import Iterator
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery import v1
 
 
-def merge_label_keys(pod: Object) -> None:
+def merge_label_keys(pod: v1.Pod) -> None:
     """For each key in a term's or constraint's ``matchLabelKeys`` or ``mismatchLabelKeys``, add an ``In`` or ``NotIn``
     requirement with the pod's own label value to its ``labelSelector``.
 
@@ -25,13 +25,13 @@ def merge_label_keys(pod: Object) -> None:
             for key in term.get(field) or ():
                 if key not in labels:
                     continue
-                expression = {"key": key, "operator": operator, "values": [labels[key]]}
+                expression: v1.LabelSelectorRequirement = {"key": key, "operator": operator, "values": [labels[key]]}
                 expressions = selector.setdefault("matchExpressions", [])
                 if not (may_repeat and expression in expressions):
                     expressions.append(expression)
 
 
-def _terms(affinity: Object) -> Iterator[Object]:
+def _terms(affinity: v1.Affinity) -> Iterator[v1.PodAffinityTerm]:
     for kind in ("podAffinity", "podAntiAffinity"):
         rules = affinity.get(kind) or {}
         yield from rules.get("requiredDuringSchedulingIgnoredDuringExecution") or ()

@@ -1,19 +1,23 @@
 """Validation of pod status updates. Upstream: ``ValidatePodStatusUpdate``."""
 
+from typing import Literal
+
 from minik8s.api.restarts import could_restart_all, restarts
 from minik8s.api.validation.address_rules import validate_ip
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.objectmeta import IMMUTABLE, NON_NEGATIVE
 from minik8s.api.validation.pod_annotations import validate_annotations, validate_annotations_update
-from minik8s.apimachinery import meta, names
+from minik8s.apimachinery import meta, names, v1
 from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.core.container_status import validate_container_reports
 
 _BUILT_IN_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 
 
-def validate_pod_status(new: Object, old: Object) -> list[FieldError]:
+type _StatusList = Literal["containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"]
+
+
+def validate_pod_status(new: v1.Pod, old: v1.Pod) -> list[FieldError]:
     """Validate the new status of a pod against its old status and spec."""
     status = new.get("status") or {}
     old_status = old.get("status") or {}
@@ -50,7 +54,7 @@ def validate_pod_status(new: Object, old: Object) -> list[FieldError]:
     return errors + _validate_addresses(status, old_status, "hostIPs")
 
 
-def _validate_changed_annotations(new: Object, old: Object) -> list[FieldError]:
+def _validate_changed_annotations(new: v1.Pod, old: v1.Pod) -> list[FieldError]:
     """Validate annotations as in any update, so that a kubelet cannot turn a pod into a mirror pod, or back."""
     annotations = meta.annotations(new)
     old_annotations = meta.annotations(old)
@@ -60,7 +64,7 @@ def _validate_changed_annotations(new: Object, old: Object) -> list[FieldError]:
     return errors + validate_annotations(annotations, old.get("spec") or {}, "metadata.annotations")
 
 
-def _validate_conditions(conditions: list[Object]) -> list[FieldError]:
+def _validate_conditions(conditions: list[v1.Condition]) -> list[FieldError]:
     """Validate the types and generations of a pod's conditions, with upstream's error paths."""
     errors: list[FieldError] = []
     for i, condition in enumerate(conditions):
@@ -75,7 +79,7 @@ def _validate_conditions(conditions: list[Object]) -> list[FieldError]:
 
 
 def _validate_state_transitions(
-    status: Object, old_status: Object, field: str, policy: str, containers: list[Object]
+    status: v1.PodStatus, old_status: v1.PodStatus, field: _StatusList, policy: str, containers: list[v1.Container]
 ) -> list[FieldError]:
     """Reject a status update in which a terminated container is no longer terminated, unless its restart policy
     restarts it.
@@ -91,13 +95,13 @@ def _validate_state_transitions(
         name = container.get("name")
         if terminated is None or name not in not_terminated:
             continue
-        if not restarts(specs.get(name, {}), policy, terminated.get("exitCode", 0)):
+        if not restarts(specs.get(name or "", {}), policy, terminated.get("exitCode", 0)):
             detail = "may not be transitioned to non-terminated state"
             errors.append(forbidden_field(f"status.{field}[{i}].state", detail))
     return errors
 
 
-def _validate_claim_statuses(statuses: list[Object], spec: Object) -> list[FieldError]:
+def _validate_claim_statuses(statuses: list[v1.PodResourceClaimStatus], spec: v1.PodSpec) -> list[FieldError]:
     declared = {c.get("name") for c in spec.get("resourceClaims") or ()}
     claim_names = [s.get("name", "") for s in statuses]
     is_duplicate = repeated(claim_names)
@@ -115,7 +119,9 @@ def _validate_claim_statuses(statuses: list[Object], spec: Object) -> list[Field
     return errors
 
 
-def _validate_addresses(status: Object, old_status: Object, field: str) -> list[FieldError]:
+def _validate_addresses(
+    status: v1.PodStatus, old_status: v1.PodStatus, field: Literal["podIPs", "hostIPs"]
+) -> list[FieldError]:
     """Validate pod or host IPs: well-formed, and at most one per family. Addresses already stored may stay."""
     addresses = [a.get("ip", "") for a in status.get(field) or ()]
     old_addresses = {a.get("ip", "") for a in old_status.get(field) or ()}

@@ -6,10 +6,9 @@ from minik8s.api.podresources import is_sidecar, qos_class
 from minik8s.api.validation import objectmeta
 from minik8s.api.validation.pod_annotations import MIRROR, validate_annotations_update
 from minik8s.api.validation.pod_rules import validate_pod
-from minik8s.apimachinery import errors, meta
+from minik8s.apimachinery import errors, meta, v1
 from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.diff import diff
 
 _RESIZABLE = ("cpu", "memory")
@@ -18,7 +17,7 @@ _RESIZABLE = ("cpu", "memory")
 # --- binding ----------------------------------------------------------------------------------------------------
 
 
-def bind(pod: Object, node: str, annotations: dict[str, str] | None = None, now: str | None = None) -> None:
+def bind(pod: v1.Pod, node: str, annotations: dict[str, str] | None = None, now: str | None = None) -> None:
     """Assign a pod to a node. Raise ValueError with upstream's message if the pod cannot be bound, for example a second
     time.
     """
@@ -39,16 +38,17 @@ def bind(pod: Object, node: str, annotations: dict[str, str] | None = None, now:
 # --- ephemeral containers ---------------------------------------------------------------------------------------
 
 
-def keep_all_but_ephemeral_containers(new: Object, old: Object) -> None:
+def keep_all_but_ephemeral_containers(new: v1.Pod, old: v1.Pod) -> None:
     """Reset ``new`` to the stored pod, keeping only the ephemeral containers that the client sent."""
     containers = (new.get("spec") or {}).get("ephemeralContainers")
-    spec = {k: v for k, v in old["spec"].items() if k != "ephemeralContainers"}
-    new["spec"] = {**spec, "ephemeralContainers": containers} if containers else spec
+    new["spec"] = meta.omit(old["spec"], "ephemeralContainers")
+    if containers:
+        new["spec"]["ephemeralContainers"] = containers
     new["status"] = old.get("status") or {}
     objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
 
-def validate_ephemeral_containers_update(new: Object, old: Object) -> list[FieldError]:
+def validate_ephemeral_containers_update(new: v1.Pod, old: v1.Pod) -> list[FieldError]:
     """Validate that ephemeral containers are only added, never changed or removed."""
     annotations = new["metadata"].get("annotations") or {}
     old_annotations = old["metadata"].get("annotations") or {}
@@ -73,10 +73,10 @@ def validate_ephemeral_containers_update(new: Object, old: Object) -> list[Field
 # --- resize -----------------------------------------------------------------------------------------------------
 
 
-def keep_all_but_resources(new: Object, old: Object) -> None:
+def keep_all_but_resources(new: v1.Pod, old: v1.Pod) -> None:
     """Reset ``new`` to the stored pod, keeping only the resources and resize policies that the client sent."""
     sent_spec = new.get("spec") or {}
-    spec = dict(old["spec"])
+    spec = old["spec"].copy()
     for field in ("containers", "initContainers"):
         sent = sent_spec.get(field) or []
         stored = spec.get(field) or []
@@ -91,17 +91,16 @@ def keep_all_but_resources(new: Object, old: Object) -> None:
     objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
 
-def _names(containers: list[Object]) -> list[str]:
+def _names(containers: list[v1.Container]) -> list[str]:
     return [container.get("name", "") for container in containers]
 
 
-def _resized(container: Object, sent: Object) -> Object:
+def _resized(container: v1.Container, sent: v1.Container) -> v1.Container:
     """Return the stored container with the resources and resize policy of the one that the client sent."""
-    other_fields = {k: v for k, v in container.items() if k not in ("resources", "resizePolicy")}
-    return other_fields | {k: sent[k] for k in ("resources", "resizePolicy") if k in sent}
+    return meta.omit(container, "resources", "resizePolicy") | meta.pick(sent, "resources", "resizePolicy")
 
 
-def validate_resize(new: Object, old: Object) -> list[FieldError]:
+def validate_resize(new: v1.Pod, old: v1.Pod) -> list[FieldError]:
     """Validate a resize: only CPU and memory may change, and the pod's QoS class must stay the same."""
     field_errors = validate_pod(new)
     if MIRROR in (old["metadata"].get("annotations") or {}):
@@ -125,7 +124,7 @@ def validate_resize(new: Object, old: Object) -> list[FieldError]:
     return field_errors + _validate_only_cpu_and_memory_changed(new["spec"], old["spec"])
 
 
-def _validate_container_order(spec: Object, old_spec: Object) -> list[FieldError]:
+def _validate_container_order(spec: v1.PodSpec, old_spec: v1.PodSpec) -> list[FieldError]:
     field_errors: list[FieldError] = []
     for field in ("containers", "initContainers"):
         names = _names(spec.get(field) or [])
@@ -139,7 +138,7 @@ def _validate_container_order(spec: Object, old_spec: Object) -> list[FieldError
     return field_errors
 
 
-def _node_can_resize(pod: Object) -> bool:
+def _node_can_resize(pod: v1.Pod) -> bool:
     """Return whether the pod's kubelet supports resizing, which it shows by reporting the resources of running
     containers.
     """
@@ -148,7 +147,7 @@ def _node_can_resize(pod: Object) -> bool:
     return not running or running[0].get("resources") is not None
 
 
-def _validate_container_resize(container: Object, old_container: Object, path: str) -> list[FieldError]:
+def _validate_container_resize(container: v1.Container, old_container: v1.Container, path: str) -> list[FieldError]:
     """Validate one container's resize: requests and limits cannot be removed."""
     resources = container.get("resources") or {}
     old_resources = old_container.get("resources") or {}
@@ -159,7 +158,7 @@ def _validate_container_resize(container: Object, old_container: Object, path: s
     return field_errors
 
 
-def _validate_only_cpu_and_memory_changed(new: Object, old: Object) -> list[FieldError]:
+def _validate_only_cpu_and_memory_changed(new: v1.PodSpec, old: v1.PodSpec) -> list[FieldError]:
     """Validate that containers changed only in CPU and memory, and that no init container would have to restart."""
     field_errors: list[FieldError] = []
     for container, old_container in zip(new["containers"], old["containers"], strict=True):
@@ -178,13 +177,13 @@ def _validate_only_cpu_and_memory_changed(new: Object, old: Object) -> list[Fiel
     return field_errors
 
 
-def _is_same(container: Object, other: Object) -> bool:
+def _is_same(container: v1.Container, other: v1.Container) -> bool:
     return semantic_equal(container, other, "core.v1.Container")
 
 
-def _without_cpu_and_memory(container: Object) -> Object:
+def _without_cpu_and_memory(container: v1.Container) -> v1.Container:
     resources = container.get("resources") or {}
-    others = {}
+    others: v1.ResourceRequirements = {}
     for field in ("limits", "requests"):
         amounts = resources.get(field) or {}
         others[field] = {name: amount for name, amount in amounts.items() if name not in _RESIZABLE}

@@ -4,14 +4,13 @@ An update may change images, shorten ``activeDeadlineSeconds`` and add toleratio
 gates, it may also narrow its node selector and node affinity.
 """
 
-from typing import Any
+from typing import Final
 
 from minik8s.api.validation.containers import validate_image_whitespace
 from minik8s.api.validation.pod_annotations import validate_annotations_update
-from minik8s.apimachinery import names
+from minik8s.apimachinery import meta, names, v1
 from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
-from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.diff import diff
 
 _MAX_INT32 = 0x7FFFFFFF
@@ -21,10 +20,10 @@ _IMMUTABLE = (
     "`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)"
 )
 _ADD_REMOVE = "pod updates may not add or remove containers"
-_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+_REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
-def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
+def validate_pod_update(new: v1.Pod, old: v1.Pod) -> list[FieldError]:
     """Validate the changes that an update makes to a pod's spec and annotations."""
     spec = new.get("spec") or {}
     old_spec = old.get("spec") or {}
@@ -59,48 +58,46 @@ def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
     return errors
 
 
-def _revert_mutable_fields(spec: Object, old_spec: Object) -> Object:
+def _revert_mutable_fields(spec: v1.PodSpec, old_spec: v1.PodSpec) -> v1.PodSpec:
     """Return a copy of the new pod spec in which every field that an update may change has its old value. If the result
     differs from the old spec, the update changed an immutable field.
     """
-    reverted = {**spec}
+    reverted = spec.copy()
     for field in ("containers", "initContainers"):
         if spec.get(field):
             pairs = zip(spec[field], old_spec[field], strict=True)
-            reverted[field] = [{**new, "image": old.get("image")} for new, old in pairs]
-    fields = ["activeDeadlineSeconds", "tolerations", "schedulingGates"]
+            reverted[field] = [_with_image_of(new, old) for new, old in pairs]
+    meta.copy_fields(reverted, old_spec, "activeDeadlineSeconds", "tolerations", "schedulingGates")
     if old_spec.get("schedulingGates"):
-        fields.append("nodeSelector")
+        meta.copy_fields(reverted, old_spec, "nodeSelector")
         if _node_affinity_of(spec) != _node_affinity_of(old_spec):
-            _revert(reverted, old_spec, "affinity", _with_old_node_affinity(spec, old_spec))
+            reverted["affinity"] = _with_old_node_affinity(spec, old_spec)
+            if not reverted["affinity"] and "affinity" not in old_spec:
+                del reverted["affinity"]
     if old_spec.get("terminationGracePeriodSeconds", 0) < 0 and spec.get("terminationGracePeriodSeconds") == 1:
-        fields.append("terminationGracePeriodSeconds")
-    for field in fields:
-        _revert(reverted, old_spec, field, old_spec.get(field))
+        reverted["terminationGracePeriodSeconds"] = old_spec["terminationGracePeriodSeconds"]
     return reverted
 
 
-def _revert(reverted: Object, old_spec: Object, field: str, value: Any) -> None:
-    """Set a field to ``value``, or remove it if the old spec lacked it and there is no value."""
-    if field in old_spec or value is not None:
-        reverted[field] = value
-    else:
-        reverted.pop(field, None)
+def _with_image_of(container: v1.Container, old: v1.Container) -> v1.Container:
+    reverted = container.copy()
+    meta.copy_fields(reverted, old, "image")
+    return reverted
 
 
-def _node_affinity_of(spec: Object) -> Object | None:
-    node_affinity: Object | None = (spec.get("affinity") or {}).get("nodeAffinity")
+def _node_affinity_of(spec: v1.PodSpec) -> v1.NodeAffinity | None:
+    node_affinity: v1.NodeAffinity | None = (spec.get("affinity") or {}).get("nodeAffinity")
     return node_affinity
 
 
-def _with_old_node_affinity(spec: Object, old_spec: Object) -> Object | None:
-    affinity = {k: v for k, v in (spec.get("affinity") or {}).items() if k != "nodeAffinity"}
+def _with_old_node_affinity(spec: v1.PodSpec, old_spec: v1.PodSpec) -> v1.Affinity:
+    affinity = meta.omit(spec.get("affinity") or {}, "nodeAffinity")
     if (node_affinity := _node_affinity_of(old_spec)) is not None:
         affinity["nodeAffinity"] = node_affinity
-    return affinity if affinity or "affinity" in old_spec else None
+    return affinity
 
 
-def _validate_deadline(spec: Object, old_spec: Object) -> list[FieldError]:
+def _validate_deadline(spec: v1.PodSpec, old_spec: v1.PodSpec) -> list[FieldError]:
     new = spec.get("activeDeadlineSeconds")
     old = old_spec.get("activeDeadlineSeconds")
     path = "spec.activeDeadlineSeconds"
@@ -114,7 +111,7 @@ def _validate_deadline(spec: Object, old_spec: Object) -> list[FieldError]:
     return []
 
 
-def _validate_scheduling_gates(spec: Object, old_spec: Object) -> list[FieldError]:
+def _validate_scheduling_gates(spec: v1.PodSpec, old_spec: v1.PodSpec) -> list[FieldError]:
     old_names = {g.get("name") for g in old_spec.get("schedulingGates") or ()}
     return [
         forbidden_field(
@@ -126,10 +123,10 @@ def _validate_scheduling_gates(spec: Object, old_spec: Object) -> list[FieldErro
     ]
 
 
-def _validate_tolerations(new: list[Object], old: list[Object]) -> list[FieldError]:
-    def identity(toleration: Object) -> frozenset[tuple[str, str]]:
+def _validate_tolerations(new: list[v1.Toleration], old: list[v1.Toleration]) -> list[FieldError]:
+    def identity(toleration: v1.Toleration) -> frozenset[tuple[str, object]]:
         """Return a toleration's identity without ``tolerationSeconds``, its only mutable field."""
-        return frozenset((k, v) for k, v in toleration.items() if k != "tolerationSeconds")
+        return frozenset(meta.omit(toleration, "tolerationSeconds").items())
 
     new_identities = {identity(toleration) for toleration in new}
     if all(identity(toleration) in new_identities for toleration in old):
@@ -141,14 +138,14 @@ def _validate_tolerations(new: list[Object], old: list[Object]) -> list[FieldErr
 # --- gated pods -------------------------------------------------------------------------------------------------
 
 
-def _validate_node_selector(new: Object, old: Object) -> list[FieldError]:
+def _validate_node_selector(new: dict[str, str], old: dict[str, str]) -> list[FieldError]:
     if all(new.get(key) == value for key, value in old.items()):
         return []
     detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
     return [invalid_value("spec.nodeSelector", new, detail)]
 
 
-def _validate_node_affinity(new: Object | None, old: Object | None) -> list[FieldError]:
+def _validate_node_affinity(new: v1.NodeAffinity | None, old: v1.NodeAffinity | None) -> list[FieldError]:
     """Validate that an update of a pod with scheduling gates only adds requirements to its required node affinity."""
     old_terms = ((old or {}).get(_REQUIRED) or {}).get("nodeSelectorTerms") or []
     terms = ((new or {}).get(_REQUIRED) or {}).get("nodeSelectorTerms") or []
@@ -165,7 +162,7 @@ def _validate_node_affinity(new: Object | None, old: Object | None) -> list[Fiel
     ]
 
 
-def _narrows(new: Object, old: Object) -> bool:
+def _narrows(new: v1.NodeSelectorTerm, old: v1.NodeSelectorTerm) -> bool:
     """Return whether the ``new`` node selector term only appends requirements to the ``old`` one."""
     fields = ("matchExpressions", "matchFields")
     if not any(old.get(field) for field in fields):

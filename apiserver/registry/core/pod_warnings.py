@@ -2,21 +2,22 @@
 Upstream: ``pkg/api/pod/warnings.go``.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import islice
+from typing import Final
 
 from minik8s.api.poddefaults import containers_of
 from minik8s.api.validation.address_rules import warn_of_ip
 from minik8s.api.validation.security import containers_with_path
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apiserver.registry.core.node_labels import DEPRECATIONS, selector_warnings, term_warnings
 from minik8s.apiserver.registry.core.volume_warnings import fractional_byte_warnings, volume_warnings
 from minik8s.componentbase import upstream
 
-_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+_REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+_PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
 _NULL_SELECTOR = "labelSelector: a null labelSelector results in matching no pod"
 _SECCOMP_POD = "seccomp.security.alpha.kubernetes.io/pod"
 _SECCOMP_PREFIX = "container.seccomp.security.alpha.kubernetes.io/"
@@ -32,7 +33,7 @@ _MAX_PORTS = 16
 _MAX_WARNINGS = 1000
 
 
-def pod_warnings(spec: Object, path: str) -> list[str]:
+def pod_warnings(spec: v1.PodSpec, path: str) -> list[str]:
     """Return the warnings for the pod spec at ``path``."""
     warnings: list[str] = []
     for check in (_placement_warnings, _volume_warnings, _list_warnings, _container_warnings, _port_warnings):
@@ -47,7 +48,7 @@ def pod_warnings(spec: Object, path: str) -> list[str]:
     return warnings
 
 
-def annotation_warnings(pod: Object, path: str) -> list[str]:
+def annotation_warnings(pod: v1.Pod | v1.PodTemplateSpec, path: str) -> list[str]:
     """Return warnings for the annotations of a pod or template that have no effect. ``path`` is its metadata's."""
     annotations = (pod.get("metadata") or {}).get("annotations")
     if not annotations:
@@ -63,7 +64,7 @@ def annotation_warnings(pod: Object, path: str) -> list[str]:
     ]
 
 
-def name_warnings(obj: Object, use: str) -> list[str]:
+def name_warnings(obj: ReadOnlyObject, use: str) -> list[str]:
     """Return a warning if an object's name is not a DNS label, although host names are derived from it. ``use`` names
     them in the message, such as "the Pod's hostname".
     """
@@ -72,7 +73,7 @@ def name_warnings(obj: Object, use: str) -> list[str]:
     return [f"metadata.name: {text}: [{problems}]"] if problems else []
 
 
-def _missing_features(spec: Object) -> Iterator[tuple[str, str]]:
+def _missing_features(spec: v1.PodSpec) -> Iterator[tuple[str, str]]:
     """Yield each field whose value relies on a feature that is missing here, and that feature's gate."""
     for i, volume in enumerate(spec.get("volumes") or ()):
         if "hostPath" in volume and "/kubelet/pods-api" in volume["hostPath"].get("path", ""):
@@ -87,7 +88,7 @@ def _missing_features(spec: Object) -> Iterator[tuple[str, str]]:
                     yield f"{field}[{i}].resources.limits[{name}]", "DRAExtendedResource"
 
 
-def _placement_warnings(spec: Object, path: str) -> Iterator[str]:
+def _placement_warnings(spec: v1.PodSpec, path: str) -> Iterator[str]:
     for label in spec.get("nodeSelector") or ():
         if label in DEPRECATIONS:
             yield f"{path}.nodeSelector[{label}]: {DEPRECATIONS[label]}"
@@ -102,7 +103,7 @@ def _placement_warnings(spec: Object, path: str) -> Iterator[str]:
             yield f"{path}.topologySpreadConstraints[{i}].{_NULL_SELECTOR}"
 
 
-def _node_affinity_warnings(affinity: Object, path: str) -> Iterator[str]:
+def _node_affinity_warnings(affinity: v1.NodeAffinity, path: str) -> Iterator[str]:
     yield from selector_warnings(affinity.get(_REQUIRED), f"{path}.{_REQUIRED}")
     for i, weighted in enumerate(affinity.get(_PREFERRED) or ()):
         term = weighted.get("preference") or {}
@@ -114,7 +115,7 @@ def _node_affinity_warnings(affinity: Object, path: str) -> Iterator[str]:
                     yield f"{term_path}.matchExpressions[{j}].values[{k}]: {value} is invalid, {problem}"
 
 
-def _pod_affinity_warnings(affinity: Object, path: str) -> Iterator[str]:
+def _pod_affinity_warnings(affinity: v1.PodAffinity | v1.PodAntiAffinity, path: str) -> Iterator[str]:
     for i, term in enumerate(affinity.get(_REQUIRED) or ()):
         if "labelSelector" not in term:
             yield f"{path}.{_REQUIRED}[{i}].{_NULL_SELECTOR}"
@@ -123,12 +124,12 @@ def _pod_affinity_warnings(affinity: Object, path: str) -> Iterator[str]:
             yield f"{path}.{_PREFERRED}[{i}].podAffinityTerm.{_NULL_SELECTOR}"
 
 
-def _volume_warnings(spec: Object, path: str) -> Iterator[str]:
+def _volume_warnings(spec: v1.PodSpec, path: str) -> Iterator[str]:
     for i, volume in enumerate(spec.get("volumes") or ()):
         yield from volume_warnings(volume, f"{path}.volumes[{i}]")
 
 
-def _list_warnings(spec: Object, path: str) -> Iterator[str]:
+def _list_warnings(spec: v1.PodSpec, path: str) -> Iterator[str]:
     for field, key in (("hostAliases", "ip"), ("imagePullSecrets", "name")):
         for i, value in _repeated(spec.get(field), key):
             yield f"{path}.{field}[{i}].{key}: duplicate {key} {quote(value)}"
@@ -141,7 +142,7 @@ def _list_warnings(spec: Object, path: str) -> Iterator[str]:
         yield from warn_of_ip(alias.get("ip", ""), f"{path}.hostAliases[{i}].ip")
 
 
-def _container_warnings(spec: Object, path: str) -> Iterator[str]:
+def _container_warnings(spec: v1.PodSpec, path: str) -> Iterator[str]:
     for container, container_path in containers_with_path(spec, path):
         resources = container.get("resources") or {}
         for name in ("memory", "ephemeral-storage") if resources else ():
@@ -156,8 +157,8 @@ def _container_warnings(spec: Object, path: str) -> Iterator[str]:
                 yield f"{container_path}.env[{i}]: {detail}"
 
 
-def _port_warnings(spec: Object, path: str) -> Iterator[str]:
-    by_number: dict[tuple[int, str], list[tuple[Object, str]]] = {}
+def _port_warnings(spec: v1.PodSpec, path: str) -> Iterator[str]:
+    by_number: dict[tuple[int, str], list[tuple[v1.ContainerPort, str]]] = {}
     by_name: dict[str, str] = {}
     for container, container_path in containers_with_path(spec, path):
         for i, port in enumerate(container.get("ports") or ()):
@@ -178,7 +179,7 @@ def _port_warnings(spec: Object, path: str) -> Iterator[str]:
                 yield f"{port_path}: duplicate port name {quote(name)} with {first}, {effect}"
 
 
-def _port_conflict(port: Object, other: Object) -> str:
+def _port_conflict(port: v1.ContainerPort, other: v1.ContainerPort) -> str:
     """Return the word for how two definitions of one container port conflict, or "" if they do not."""
     has_same_host_port = port.get("hostPort") == other.get("hostPort")
     if has_same_host_port and port.get("hostIP") == other.get("hostIP"):
@@ -188,11 +189,11 @@ def _port_conflict(port: Object, other: Object) -> str:
     return "dangerously ambiguous" if has_same_host_port and ("hostIP" in port) != ("hostIP" in other) else ""
 
 
-def _repeated(items: list[Object] | None, key: str) -> Iterator[tuple[int, str]]:
+def _repeated(items: Sequence[ReadOnlyObject] | None, field: str) -> Iterator[tuple[int, str]]:
     """Yield the index and value of each item whose ``key`` repeats an earlier item's."""
     seen = set()
     for i, item in enumerate(items or ()):
-        value = item.get(key, "")
+        value = item.get(field, "")
         if value in seen:
             yield i, value
         seen.add(value)

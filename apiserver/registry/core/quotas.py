@@ -1,5 +1,7 @@
 """The strategies of LimitRanges and ResourceQuotas."""
 
+from typing import Final
+
 from minik8s.api.poddefaults import round_resources
 from minik8s.api.validation.objectmeta import IMMUTABLE
 from minik8s.api.validation.resource_rules import (
@@ -10,9 +12,8 @@ from minik8s.api.validation.resource_rules import (
     validate_quota_resource_name,
     validate_resource_name,
 )
-from minik8s.apimachinery import meta, names, quantity
+from minik8s.apimachinery import meta, names, quantity, v1
 from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value, required
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Cell, Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
@@ -34,7 +35,7 @@ _ONLY_EXISTS = (
     "ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity"
 )
 _LIMIT_TYPES = ("Pod", "Container", "PersistentVolumeClaim")
-_LIMIT_FIELDS = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
+_LIMIT_FIELDS: Final = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
 _BOUND_NAMES = {"min": "min", "defaultRequest": "default request", "default": "default", "max": "max"}
 #: Each entry: a bound, the bound that it may not exceed, the field that the error names, and the field whose value it
 #: shows.
@@ -48,15 +49,15 @@ _BOUND_ORDER = (
 )
 
 
-class LimitRangeStrategy(Strategy):
+class LimitRangeStrategy(Strategy[v1.LimitRange]):
     allow_create_on_update = True
     columns = (NAME, Column("Created At", at("metadata.creationTimestamp", None), "date", description=AGE.description))
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.LimitRange) -> None:
         """Generate a name for a LimitRange that has none; no other kind does this."""
         obj["metadata"]["name"] = obj["metadata"].get("name") or meta.new_uid()
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.LimitRange) -> None:
         for item in obj.setdefault("spec", {}).get("limits") or ():
             for field in _LIMIT_FIELDS:
                 if amounts := item.get(field):
@@ -65,11 +66,12 @@ class LimitRangeStrategy(Strategy):
                 continue
             default = {**(item.get("max") or {}), **(item.get("default") or {})}
             request = {**(item.get("min") or {}), **default, **(item.get("defaultRequest") or {})}
-            for field, amounts in (("default", default), ("defaultRequest", request)):
-                if amounts:
-                    item[field] = amounts
+            if default:
+                item["default"] = default
+            if request:
+                item["defaultRequest"] = request
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.LimitRange) -> list[FieldError]:
         errors: list[FieldError] = []
         seen: set[str] = set()
         for i, item in enumerate((obj.get("spec") or {}).get("limits") or ()):
@@ -87,7 +89,7 @@ class LimitRangeStrategy(Strategy):
         return errors
 
 
-def _validate_limit_item(kind: str, item: Object, path: str) -> list[FieldError]:
+def _validate_limit_item(kind: str, item: v1.LimitRangeItem, path: str) -> list[FieldError]:
     """Validate one entry of a LimitRange: its resource names, then the bounds of each resource."""
     validate_name = validate_container_resource_name if kind in ("Pod", "Container") else validate_resource_name
     limits = {field: item.get(field) or {} for field in _LIMIT_FIELDS}
@@ -152,7 +154,7 @@ def _usage_cell(limits: bool) -> Cell:
     ``limits.*`` resources if ``limits`` is true, else for all others.
     """
 
-    def cell(obj: Object, now: float) -> str:
+    def cell(obj: v1.ResourceQuota, now: float) -> str:
         hard = at("status.hard", {})(obj, now)
         used = at("status.used", {})(obj, now)
         resource_names = (name for name in sorted(hard) if name.startswith("limits.") == limits)
@@ -161,7 +163,7 @@ def _usage_cell(limits: bool) -> Cell:
     return cell
 
 
-class ResourceQuotaStrategy(Strategy):
+class ResourceQuotaStrategy(Strategy[v1.ResourceQuota]):
     has_status = True
     columns = (
         NAME,
@@ -170,11 +172,11 @@ class ResourceQuotaStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.ResourceQuota) -> None:
         if hard := obj.setdefault("spec", {}).get("hard"):
             round_resources(hard)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ResourceQuota) -> list[FieldError]:
         spec = obj["spec"]
         hard = spec.get("hard") or {}
         scopes = spec.get("scopes") or []
@@ -194,13 +196,13 @@ class ResourceQuotaStrategy(Strategy):
             errors += _validate_scope_conflicts([e.get("scopeName", "") for e in expressions], scopes, path)
         return errors
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.ResourceQuota, old: v1.ResourceQuota) -> list[FieldError]:
         status = new.get("status") or {}
         return _validate_amounts(status.get("hard") or {}, "status.hard") + _validate_amounts(
             status.get("used") or {}, "status.used"
         )
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.ResourceQuota, old: v1.ResourceQuota | None = None) -> list[str]:
         if old is not None:
             return []
         hard = obj["spec"].get("hard") or {}
@@ -215,7 +217,7 @@ class ResourceQuotaStrategy(Strategy):
                 )
         return warnings
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.ResourceQuota, old: v1.ResourceQuota) -> list[FieldError]:
         if set(new["spec"].get("scopes") or ()) != set(old["spec"].get("scopes") or ()):
             return [invalid_value("spec.scopes", new["spec"].get("scopes") or None, IMMUTABLE)]
         return []
@@ -230,7 +232,7 @@ def _validate_amounts(amounts: dict[str, str], path: str) -> list[FieldError]:
 
 
 def _validate_scoped_resources(
-    scope: str, hard: dict[str, str], bad_value: Object | list[str], path: str
+    scope: str, hard: dict[str, str], bad_value: v1.ScopeSelector | list[str], path: str
 ) -> list[FieldError]:
     """Return an error for each limited resource that a known scope does not apply to."""
     standard = {name for name in hard if name in QUOTA_NAMES or name.startswith(("hugepages-", "requests.hugepages-"))}
@@ -239,7 +241,7 @@ def _validate_scoped_resources(
 
 
 def _validate_scope_expression(
-    expression: Object, hard: dict[str, str], selector: Object, path: str
+    expression: v1.ScopedResourceSelectorRequirement, hard: dict[str, str], selector: v1.ScopeSelector, path: str
 ) -> list[FieldError]:
     """Validate one expression of a quota's ``scopeSelector`` against the resources in ``hard``."""
     scope = expression.get("scopeName", "")

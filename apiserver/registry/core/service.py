@@ -6,6 +6,7 @@ needs. On an update, this module keeps those that the Service still needs.
 """
 
 from collections.abc import Callable
+from typing import Literal
 
 from minik8s.api.validation import objectmeta, service_rules
 from minik8s.api.validation.address_rules import warn_of_cidr, warn_of_ip
@@ -16,9 +17,8 @@ from minik8s.api.validation.service_rules import (
     wants_health_check_port,
     wants_node_ports,
 )
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.core import service_families
@@ -31,7 +31,11 @@ _DEFAULT_AFFINITY_SECONDS = 10800
 # --- strategy ---------------------------------------------------------------------------------------------------
 
 
-class ServiceStrategy(Strategy):
+def _cluster_ip_cell(spec: v1.ServiceSpec) -> str:
+    return (spec.get("clusterIPs") or [spec.get("clusterIP", "")])[0] or "<none>"
+
+
+class ServiceStrategy(Strategy[v1.Service]):
     has_status = True
     allow_create_on_update = True
     selectable = ("spec.clusterIP", "spec.type")
@@ -40,7 +44,7 @@ class ServiceStrategy(Strategy):
         Column("Type", at("spec.type"), description="ClusterIP, NodePort, LoadBalancer or ExternalName."),
         Column(
             "Cluster-IP",
-            at("spec", {}, lambda spec: (spec.get("clusterIPs") or [spec.get("clusterIP")])[0] or "<none>"),
+            at("spec", {}, _cluster_ip_cell),
             description="The virtual address inside the cluster.",
         ),
         Column(
@@ -70,7 +74,7 @@ class ServiceStrategy(Strategy):
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         return names.dns1123_label(names.mask_trailing_dash(name) if prefix else name)
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.Service) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("sessionAffinity"):
             spec["sessionAffinity"] = "None"
@@ -97,13 +101,13 @@ class ServiceStrategy(Strategy):
                 if ingress.get("ip"):
                     ingress.setdefault("ipMode", "VIP")
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.Service) -> None:
         obj["status"] = {"loadBalancer": {}}
         _normalize_cluster_ips(obj["spec"], None)
         _drop_unused_traffic_policy(obj["spec"])
         self._init_ip_families(obj, None)
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.Service, old: v1.Service) -> None:
         new["status"] = old.get("status") or {"loadBalancer": {}}
         spec = new["spec"]
         old_spec = old["spec"]
@@ -115,19 +119,19 @@ class ServiceStrategy(Strategy):
         _keep_allocated(spec, old_spec)
         self._init_ip_families(new, old_spec)
 
-    def _init_ip_families(self, obj: Object, old_spec: Object | None) -> None:
+    def _init_ip_families(self, obj: v1.Service, old_spec: v1.ServiceSpec | None) -> None:
         """Default the Service's IP families. As upstream, errors in them are raised before any other validation."""
         if errors := service_families.init_ip_families(obj["spec"], old_spec, self.families):
             self._raise_if_invalid(obj, errors)
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.Service) -> list[FieldError]:
         return service_rules.validate_service(obj)
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.Service, old: v1.Service) -> list[FieldError]:
         errors = objectmeta.validate_update(new["metadata"], old["metadata"])
         return errors + service_rules.validate_update(new["spec"], old["spec"]) + self.rules(new)
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.Service, old: v1.Service | None = None) -> list[str]:
         spec = obj["spec"]
         warnings = []
         if TOPOLOGY_HINTS in (obj["metadata"].get("annotations") or {}):
@@ -158,19 +162,19 @@ class ServiceStrategy(Strategy):
             warnings.append('spec.externalName is ignored when spec.type is not "ExternalName"')
         return warnings
 
-    def status_warnings(self, obj: Object) -> list[str]:
+    def status_warnings(self, obj: v1.Service) -> list[str]:
         return balancer_warnings(obj)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.Service, old: v1.Service) -> list[FieldError]:
         return service_rules.validate_balancer(new["status"].get("loadBalancer") or {}, new["spec"])
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: v1.Service) -> dict[str, str]:
         spec = obj.get("spec") or {}
         fields = super().selectable_fields(obj)
         return {**fields, "spec.clusterIP": spec.get("clusterIP", ""), "spec.type": spec.get("type", "")}
 
 
-def balancer_warnings(obj: Object) -> list[str]:
+def balancer_warnings(obj: v1.Service | v1.Ingress) -> list[str]:
     """Return the warnings for the addresses in ``status.loadBalancer`` of a Service or an Ingress."""
     warnings = []
     for i, entry in enumerate(((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()):
@@ -181,7 +185,7 @@ def balancer_warnings(obj: Object) -> list[str]:
 # --- allocation on updates --------------------------------------------------------------------------------------
 
 
-def _normalize_cluster_ips(spec: Object, old_spec: Object | None) -> None:
+def _normalize_cluster_ips(spec: v1.ServiceSpec, old_spec: v1.ServiceSpec | None) -> None:
     """Synchronise ``clusterIP`` with the first of ``clusterIPs``; old clients set only the former."""
     cluster_ip = spec.get("clusterIP")
     cluster_ips = spec.get("clusterIPs")
@@ -201,19 +205,25 @@ def _normalize_cluster_ips(spec: Object, old_spec: Object | None) -> None:
         spec["clusterIPs"] = list(old_spec["clusterIPs"]) if is_unchanged else [cluster_ip]
 
 
-def _drop_unused_traffic_policy(spec: Object) -> None:
+def _drop_unused_traffic_policy(spec: v1.ServiceSpec) -> None:
     """Drop the ``internalTrafficPolicy`` of an ExternalName Service. An invalid one stays, for validation to refuse."""
     if spec["type"] == "ExternalName" and spec.get("internalTrafficPolicy") in ("Cluster", "Local"):
         del spec["internalTrafficPolicy"]
 
 
-def _drop_type_dependent(spec: Object, old_spec: Object) -> None:
+type _TypeDependent = Literal[
+    "clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy", "healthCheckNodePort", "allocateLoadBalancerNodePorts",
+    "loadBalancerClass", "externalTrafficPolicy",
+]  # fmt: skip
+
+
+def _drop_type_dependent(spec: v1.ServiceSpec, old_spec: v1.ServiceSpec) -> None:
     """Clear the fields that only the Service's old type needed, unless the client changed them in this update."""
 
-    def no_longer(predicate: Callable[[Object], bool]) -> bool:
+    def no_longer(predicate: Callable[[v1.ServiceSpec], bool]) -> bool:
         return predicate(old_spec) and not predicate(spec)
 
-    def drop_if_unchanged(*fields: str) -> None:
+    def drop_if_unchanged(*fields: _TypeDependent) -> None:
         if all(spec.get(field) == old_spec.get(field) for field in fields):
             for field in fields:
                 spec.pop(field, None)
@@ -236,11 +246,11 @@ def _drop_type_dependent(spec: Object, old_spec: Object) -> None:
         drop_if_unchanged("externalTrafficPolicy")
 
 
-def _node_ports(spec: Object) -> set[int]:
+def _node_ports(spec: v1.ServiceSpec) -> set[int]:
     return {p["nodePort"] for p in spec.get("ports") or () if p.get("nodePort")}
 
 
-def _keep_allocated(spec: Object, old_spec: Object) -> None:
+def _keep_allocated(spec: v1.ServiceSpec, old_spec: v1.ServiceSpec) -> None:
     """Copy the allocated addresses and ports from the old spec where an update omits them."""
     if "ExternalName" not in (spec.get("type"), old_spec.get("type")):
         if not spec.get("clusterIP") and old_spec.get("clusterIP"):
@@ -258,7 +268,7 @@ def _keep_allocated(spec: Object, old_spec: Object) -> None:
         spec["healthCheckNodePort"] = old_spec["healthCheckNodePort"]
 
 
-def _keep_node_ports(spec: Object, old_spec: Object) -> None:
+def _keep_node_ports(spec: v1.ServiceSpec, old_spec: v1.ServiceSpec) -> None:
     old_node_ports = {old_port.get("name", ""): old_port.get("nodePort") for old_port in old_spec.get("ports") or ()}
     used = _node_ports(spec)
     for port in spec.get("ports") or ():
@@ -270,7 +280,7 @@ def _keep_node_ports(spec: Object, old_spec: Object) -> None:
 # --- printing ---------------------------------------------------------------------------------------------------
 
 
-def _external_ip_cell(service: Object) -> str:
+def _external_ip_cell(service: v1.Service) -> str:
     spec = service.get("spec") or {}
     kind = spec.get("type")
     external = spec.get("externalIPs") or []
@@ -281,14 +291,14 @@ def _external_ip_cell(service: Object) -> str:
     return spec.get("externalName", "") if kind == "ExternalName" else "<unknown>"
 
 
-def ingress_addresses(obj: Object) -> list[str]:
+def ingress_addresses(obj: v1.Service | v1.Ingress) -> list[str]:
     """Return the addresses in ``status.loadBalancer`` of a Service or an Ingress."""
     entries = ((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
     return sorted({entry.get("ip") or entry.get("hostname") or "" for entry in entries} - {""})
 
 
-def _ports_cell(ports: list[Object]) -> str:
-    def format_port(port: Object) -> str:
+def _ports_cell(ports: list[v1.ServicePort]) -> str:
+    def format_port(port: v1.ServicePort) -> str:
         node_port = f":{port['nodePort']}" if port.get("nodePort") else ""
         return f"{port.get('port', 0)}{node_port}/{port.get('protocol', '')}"
 

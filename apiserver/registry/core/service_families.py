@@ -8,8 +8,8 @@ follows.
 from collections.abc import Sequence
 
 from minik8s.api.validation.service_rules import validate_cluster_ips
+from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value
-from minik8s.apimachinery.meta import Object
 
 _OTHER_FAMILY = {"IPv4": "IPv6", "IPv6": "IPv4"}
 _PREFER = "PreferDualStack"
@@ -21,7 +21,7 @@ def family_of(address: str) -> str:
     return "IPv6" if ":" in address else "IPv4"
 
 
-def init_ip_families(spec: Object, before: Object | None, cluster: Sequence[str]) -> list[FieldError]:
+def init_ip_families(spec: v1.ServiceSpec, before: v1.ServiceSpec | None, cluster: Sequence[str]) -> list[FieldError]:
     """Fill in ``ipFamilyPolicy`` and ``ipFamilies``, and drop the second address of a single-stack Service.
 
     ``cluster`` lists the available families, the primary first. Return the errors; if there are any, fields may
@@ -47,7 +47,7 @@ def init_ip_families(spec: Object, before: Object | None, cluster: Sequence[str]
     return []
 
 
-def _still_prefers_both(spec: Object, old_spec: Object) -> bool:
+def _still_prefers_both(spec: v1.ServiceSpec, old_spec: v1.ServiceSpec) -> bool:
     """Return whether an update leaves a PreferDualStack Service's policy, type, ``clusterIPs`` and ``ipFamilies``
     unchanged. Such a Service keeps its families even if the cluster's have changed.
     """
@@ -57,7 +57,7 @@ def _still_prefers_both(spec: Object, old_spec: Object) -> bool:
     )
 
 
-def _validate_against_policy(spec: Object, old_spec: Object | None) -> list[FieldError]:
+def _validate_against_policy(spec: v1.ServiceSpec, old_spec: v1.ServiceSpec | None) -> list[FieldError]:
     """Validate a Service's ``clusterIPs`` and ``ipFamilies`` against its ``ipFamilyPolicy``, and return the errors.
 
     Two entries need a dual-stack policy, and removing the second needs SingleStack. If an update sets SingleStack
@@ -72,7 +72,7 @@ def _validate_against_policy(spec: Object, old_spec: Object | None) -> list[Fiel
         values = spec.get(field) or []
         old_values = (old_spec or {}).get(field) or []
         if policy == _SINGLE and values == old_values and len(values) > 1:
-            spec[field] = values[:1]
+            meta.untyped(spec)[field] = values[:1]
         elif policy == _SINGLE and len(values) > 1:
             detail = f"must be 'RequireDualStack' or 'PreferDualStack' when multiple {plural} are specified"
             errors.append(invalid_value("spec.ipFamilyPolicy", policy, detail))
@@ -82,7 +82,7 @@ def _validate_against_policy(spec: Object, old_spec: Object | None) -> list[Fiel
     return errors
 
 
-def _validate_infer_families(spec: Object, cluster: Sequence[str]) -> list[FieldError]:
+def _validate_infer_families(spec: v1.ServiceSpec, cluster: Sequence[str]) -> list[FieldError]:
     """Derive missing ``ipFamilies`` entries from the Service's ClusterIPs."""
     addresses = spec.get("clusterIPs") or []
     families = list(spec.get("ipFamilies") or [])
@@ -100,7 +100,7 @@ def _validate_infer_families(spec: Object, cluster: Sequence[str]) -> list[Field
     return errors
 
 
-def _validate_configured(spec: Object, cluster: Sequence[str]) -> list[FieldError]:
+def _validate_configured(spec: v1.ServiceSpec, cluster: Sequence[str]) -> list[FieldError]:
     errors = []
     if spec["ipFamilyPolicy"] == _REQUIRE and len(cluster) < len(_OTHER_FAMILY):
         detail = "this cluster is not configured for dual-stack services"

@@ -9,9 +9,8 @@ from minik8s.api.validation.address_rules import validate_ip, warn_of_ip
 from minik8s.api.validation.containers import PROTOCOLS
 from minik8s.api.validation.rules import Field, Items, Table
 from minik8s.api.validation.service_rules import validate_external_ip
-from minik8s.apimachinery import meta, names
+from minik8s.apimachinery import meta, names, v1
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, required, too_long
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import JSONParseError, not_an_object, parse_json
 from minik8s.apimachinery.table import Cell, Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
@@ -24,7 +23,7 @@ _MAX_CELL_ITEMS = 3
 # --- ComponentStatus --------------------------------------------------------------------------------------------
 
 
-def _health_cell(obj: Object, now: float) -> str:
+def _health_cell(obj: v1.ComponentStatus, now: float) -> str:
     return "Healthy" if obj["conditions"][0]["status"] == "True" else "Unhealthy"
 
 
@@ -32,7 +31,7 @@ def _condition_cell(field: str) -> Cell:
     return lambda obj, now: obj["conditions"][0].get(field, "")
 
 
-class ComponentStatusStrategy(Strategy):
+class ComponentStatusStrategy(Strategy[v1.ComponentStatus]):
     columns = (
         NAME,
         Column("Status", _health_cell, description="Healthy or Unhealthy."),
@@ -47,7 +46,7 @@ _NAME_LABEL = "kubernetes.io/metadata.name"
 _STANDARD_FINALIZERS = ("kubernetes", "orphan", "foregroundDeletion")
 
 
-class NamespaceStrategy(Strategy):
+class NamespaceStrategy(Strategy[v1.Namespace]):
     has_status = True
     selectable = ("status.phase",)
     columns = (NAME, Column("Status", at("status.phase"), description="Active or Terminating."), AGE)
@@ -55,13 +54,13 @@ class NamespaceStrategy(Strategy):
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         return names.dns1123_label(names.mask_trailing_dash(name) if prefix else name)
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.Namespace) -> None:
         obj.setdefault("spec", {})
         obj.setdefault("status", {}).setdefault("phase", "Active")
         if obj["metadata"].get("name"):
             obj["metadata"].setdefault("labels", {})[_NAME_LABEL] = obj["metadata"]["name"]
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.Namespace) -> None:
         obj["status"] = {"phase": "Active"}
         finalizers = obj["spec"].setdefault("finalizers", [])
         if "kubernetes" not in finalizers:
@@ -69,13 +68,13 @@ class NamespaceStrategy(Strategy):
         # The name may have been generated after the defaults were set.
         obj["metadata"].setdefault("labels", {})[_NAME_LABEL] = obj["metadata"].get("name", "")
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.Namespace, old: v1.Namespace) -> None:
         new["spec"] = {**new.get("spec", {}), "finalizers": (old.get("spec") or {}).get("finalizers") or []}
         if not new["spec"]["finalizers"]:
             del new["spec"]["finalizers"]
         new["status"] = old.get("status") or {}
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.Namespace) -> list[FieldError]:
         errors: list[FieldError] = []
         # For a new namespace, upstream's error path has no index.
         is_update = "resourceVersion" in obj["metadata"]
@@ -88,7 +87,7 @@ class NamespaceStrategy(Strategy):
                 errors.append(invalid_value(finalizers_path, finalizer, detail))
         return errors
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.Namespace, old: v1.Namespace) -> list[FieldError]:
         phase = (new.get("status") or {}).get("phase")
         if new["metadata"].get("deletionTimestamp"):
             if phase != "Terminating":
@@ -102,7 +101,7 @@ class NamespaceStrategy(Strategy):
     def check_field_label(self, label: str) -> str:
         return "metadata.name" if label == "name" else super().check_field_label(label)
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: v1.Namespace) -> dict[str, str]:
         phase = (obj.get("status") or {}).get("phase", "")
         return {**super().selectable_fields(obj), "status.phase": phase}
 
@@ -115,7 +114,7 @@ def _decoded_size(encoded: str) -> int:
     return len(encoded.rstrip("=")) * 3 // 4
 
 
-def _validate_immutable(new: Object, old: Object, *fields: str) -> list[FieldError]:
+def _validate_immutable(new: v1.ConfigMap | v1.Secret, old: v1.ConfigMap | v1.Secret, *fields: str) -> list[FieldError]:
     """Reject changes to ``immutable`` and to the data ``fields`` once the stored object is marked immutable."""
     if not old.get("immutable"):
         return []
@@ -125,18 +124,22 @@ def _validate_immutable(new: Object, old: Object, *fields: str) -> list[FieldErr
     return [forbidden_field(field, detail) for field in changed]
 
 
-class ConfigMapStrategy(Strategy):
+def _key_count_cell(obj: v1.ConfigMap, now: float) -> int:
+    return len(obj.get("data") or ()) + len(obj.get("binaryData") or ())
+
+
+class ConfigMapStrategy(Strategy[v1.ConfigMap]):
     columns = (
         NAME,
         Column(
             "Data",
-            lambda obj, now: len(obj.get("data") or ()) + len(obj.get("binaryData") or ()),
+            _key_count_cell,
             description="The number of keys.",
         ),
         AGE,
     )
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ConfigMap) -> list[FieldError]:
         data = obj.get("data") or {}
         binary = obj.get("binaryData") or {}
         errors: list[FieldError] = []
@@ -155,7 +158,7 @@ class ConfigMapStrategy(Strategy):
             errors.append(too_long("[]", _MAX_DATA_BYTES))
         return errors
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.ConfigMap, old: v1.ConfigMap) -> list[FieldError]:
         return _validate_immutable(new, old, "data", "binaryData")
 
 
@@ -170,7 +173,7 @@ _REQUIRED_KEYS = {
 _JSON_KEYS = (".dockercfg", ".dockerconfigjson")
 
 
-class SecretStrategy(Strategy):
+class SecretStrategy(Strategy[v1.Secret]):
     selectable = ("type",)
     columns = (
         NAME,
@@ -179,14 +182,14 @@ class SecretStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.Secret) -> None:
         if not obj.get("type"):
             obj["type"] = "Opaque"
         # ``stringData`` is write-only: it is merged into ``data`` and overrides it.
         for key, text in (obj.pop("stringData", None) or {}).items():
             obj.setdefault("data", {})[key] = base64.b64encode(text.encode()).decode()
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.Secret) -> list[FieldError]:
         data = obj.get("data") or {}
         errors: list[FieldError] = []
         for key in data:
@@ -195,21 +198,21 @@ class SecretStrategy(Strategy):
             errors.append(too_long("data", _MAX_DATA_BYTES))
         return errors + _validate_secret_type(obj, data)
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.Secret, old: v1.Secret) -> list[FieldError]:
         return self.immutable(new, old, "type") + _validate_immutable(new, old, "data")
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.Secret, old: v1.Secret | None = None) -> list[str]:
         if obj["type"] != "kubernetes.io/tls":
             return []
         from minik8s.apiserver.registry.core.key_pair import key_pair_warnings  # noqa: PLC0415
 
         return key_pair_warnings(base64.b64decode(obj["data"]["tls.crt"]), base64.b64decode(obj["data"]["tls.key"]))
 
-    def selectable_fields(self, obj: Object) -> dict[str, str]:
+    def selectable_fields(self, obj: v1.Secret) -> dict[str, str]:
         return {**super().selectable_fields(obj), "type": obj.get("type", "")}
 
 
-def _validate_secret_type(secret: Object, data: dict[str, str]) -> list[FieldError]:
+def _validate_secret_type(secret: v1.Secret, data: dict[str, str]) -> list[FieldError]:
     """Validate that a Secret of a well-known type has the keys that its type requires."""
     kind = secret.get("type")
     if kind == _SERVICE_ACCOUNT:
@@ -243,7 +246,7 @@ def _json_object_problems(text: bytes) -> list[str]:
 _ENFORCE_SECRETS = "kubernetes.io/enforce-mountable-secrets"
 
 
-class ServiceAccountStrategy(Strategy):
+class ServiceAccountStrategy(Strategy[v1.ServiceAccount]):
     allow_create_on_update = False
     columns = (
         NAME,
@@ -251,13 +254,13 @@ class ServiceAccountStrategy(Strategy):
         AGE,
     )
 
-    def prepare_for_create(self, obj: Object) -> None:
+    def prepare_for_create(self, obj: v1.ServiceAccount) -> None:
         _keep_only_secret_names(obj)
 
-    def prepare_for_update(self, new: Object, old: Object) -> None:
+    def prepare_for_update(self, new: v1.ServiceAccount, old: v1.ServiceAccount) -> None:
         _keep_only_secret_names(new)
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.ServiceAccount, old: v1.ServiceAccount | None = None) -> list[str]:
         was_set = old is not None and _ENFORCE_SECRETS in meta.annotations(old)
         if was_set or _ENFORCE_SECRETS not in meta.annotations(obj):
             return []
@@ -265,7 +268,7 @@ class ServiceAccountStrategy(Strategy):
         return [f"metadata.annotations[{_ENFORCE_SECRETS}]: {advice}"]
 
 
-def _keep_only_secret_names(account: Object) -> None:
+def _keep_only_secret_names(account: v1.ServiceAccount) -> None:
     if "secrets" in account:
         account["secrets"] = [{"name": secret["name"]} if "name" in secret else {} for secret in account["secrets"]]
 
@@ -273,7 +276,7 @@ def _keep_only_secret_names(account: Object) -> None:
 # --- Endpoints --------------------------------------------------------------------------------------------------
 
 
-def _endpoints_cell(subsets: Sequence[Object]) -> str:
+def _endpoints_cell(subsets: Sequence[v1.EndpointSubset]) -> str:
     first_endpoints: list[str] = []
     count = 0
     for subset in subsets:
@@ -285,7 +288,7 @@ def _endpoints_cell(subsets: Sequence[Object]) -> str:
     return summarize_list(first_endpoints, "<none>", count=count)
 
 
-class EndpointsStrategy(Strategy):
+class EndpointsStrategy(Strategy[v1.Endpoints]):
     allow_create_on_update = True
     columns = (
         NAME,
@@ -293,15 +296,15 @@ class EndpointsStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.Endpoints) -> None:
         for subset in obj.get("subsets") or ():
             for port in subset.get("ports") or ():
                 port.setdefault("protocol", "TCP")
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.Endpoints) -> list[FieldError]:
         return Items("subsets", rule=_validate_subset)(obj, "")
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.Endpoints, old: v1.Endpoints | None = None) -> list[str]:
         if meta.labels(obj).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller":
             return []
         warnings = []
@@ -319,7 +322,7 @@ _PORT = Table(
 )
 
 
-def _validate_subset(subset: Object, path: str) -> list[FieldError]:
+def _validate_subset(subset: v1.EndpointSubset, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if not subset.get("addresses") and not subset.get("notReadyAddresses"):
         errors.append(required(path, "must specify `addresses` or `notReadyAddresses`"))
@@ -353,7 +356,7 @@ _ADDRESS = Table(
 )
 
 
-def _endpoints(addresses: Sequence[Object], ports: Sequence[Object]) -> Iterator[str]:
+def _endpoints(addresses: Sequence[v1.EndpointAddress], ports: Sequence[v1.EndpointPort]) -> Iterator[str]:
     """Yield each address with each port, or the bare addresses if there are no ports."""
     if not ports:
         yield from (address.get("ip", "") for address in addresses)

@@ -2,13 +2,12 @@
 
 from collections.abc import Iterator
 from itertools import islice
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from minik8s.api.poddefaults import TOKEN_PROJECTION
-from minik8s.api.validation.trust_projections import TRUST_FILES
-from minik8s.apimachinery import quantity
+from minik8s.api.validation.trust_projections import CERTIFICATE_FILES
+from minik8s.apimachinery import quantity, v1
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.meta import Object
 from minik8s.util.preemption import checkpoint
 
 #: In-tree plugin -> the minor versions that deprecated and removed it.
@@ -27,6 +26,18 @@ _CERTIFICATE_FILES = {"certificateChainPath": "chain", "keyPath": "key", "creden
 _MAX_FILES = 100
 
 
+type _FileSource = (
+    v1.ConfigMapVolumeSource
+    | v1.SecretVolumeSource
+    | v1.DownwardAPIVolumeSource
+    | v1.ConfigMapProjection
+    | v1.SecretProjection
+    | v1.DownwardAPIProjection
+    | v1.ClusterTrustBundleProjection
+    | v1.ServiceAccountTokenProjection
+)
+
+
 class _File(NamedTuple):
     path: str
     source: str = ""
@@ -35,7 +46,7 @@ class _File(NamedTuple):
         return f"{quote(self.path)} ({self.source})" if self.source else quote(self.path)
 
 
-def volume_warnings(volume: Object, path: str) -> Iterator[str]:
+def volume_warnings(volume: v1.Volume, path: str) -> Iterator[str]:
     """Yield the warnings for one volume of a pod."""
     yield from plugin_warnings(volume, path)
     if "gitRepo" in volume:
@@ -52,7 +63,7 @@ def volume_warnings(volume: Object, path: str) -> Iterator[str]:
             yield from _overlap_warnings(volume, _title(kind, volume[kind]), (_File(item["path"]) for item in items))
 
 
-def plugin_warnings(source: Object, path: str) -> Iterator[str]:
+def plugin_warnings(source: v1.Volume | v1.PersistentVolumeSpec, path: str) -> Iterator[str]:
     """Yield a warning if a pod's volume or a PersistentVolume's spec uses a plugin that upstream has removed."""
     for plugin in source.keys() & _REMOVED.keys():
         deprecated, removed = _REMOVED[plugin]
@@ -60,36 +71,40 @@ def plugin_warnings(source: Object, path: str) -> Iterator[str]:
         yield f"{path}.{name}: deprecated in v1.{deprecated}, non-functional in v1.{removed}+"
 
 
-def claim_warnings(spec: Object, path: str) -> Iterator[str]:
+def claim_warnings(spec: v1.PersistentVolumeClaimSpec, path: str) -> Iterator[str]:
     for field in ("requests", "limits"):
         amounts = (spec.get("resources") or {}).get(field) or {}
         yield from fractional_byte_warnings(amounts, "storage", f"{path}.resources.{field}")
 
 
-def fractional_byte_warnings(amounts: Object, name: str, path: str) -> Iterator[str]:
+def fractional_byte_warnings(amounts: dict[str, str], name: str, path: str) -> Iterator[str]:
     """Warn of a fractional number of bytes: ``100m`` is a tenth of a byte, and usually a mistake for ``100Mi``."""
     if name in amounts and quantity.milli(amounts[name]) % 1000:
         yield f"{path}[{name}]: fractional byte value {quote(amounts[name])} is invalid, must be an integer"
 
 
-def _title(kind: str, source: Object) -> str:
+def _title(kind: str, source: _FileSource) -> str:
     """Return how warnings name a source, such as ``ConfigMap "settings"``."""
     title = kind[0].upper() + kind[1:]
     name = source.get("name") or source.get("secretName") or source.get("signerName")
     return f"{title} {quote(name)}" if name else title
 
 
-def _projected_files(projection: Object) -> Iterator[_File]:
-    for kind, source in projection.items():
+def _projected_files(projection: v1.VolumeProjection) -> Iterator[_File]:
+    for kind, value in projection.items():
         if kind == "podCertificate":
-            fields = [field for field in TRUST_FILES[kind] if field in source]
-            yield from (_File(source[field], f"PodCertificate {_CERTIFICATE_FILES[field]}") for field in fields)
+            certificate = projection["podCertificate"]
+            for field in CERTIFICATE_FILES:
+                if field in certificate:
+                    yield _File(certificate[field], f"PodCertificate {_CERTIFICATE_FILES[field]}")
             continue
-        items = [source] if "path" in source else source.get("items") or []
-        yield from (_File(item["path"], _title(kind, source)) for item in items)
+        source = cast(_FileSource, value)
+        path = source.get("path")
+        paths = [item["path"] for item in source.get("items") or ()] if path is None else [path]
+        yield from (_File(path, _title(kind, source)) for path in paths)
 
 
-def _overlap_warnings(volume: Object, title: str, files: Iterator[_File]) -> Iterator[str]:
+def _overlap_warnings(volume: v1.Volume, title: str, files: Iterator[_File]) -> Iterator[str]:
     """Warn of each file whose path equals that of an earlier one, contains it, or lies within it."""
     earlier: list[_File] = []
     for path, source in islice(files, _MAX_FILES):

@@ -6,7 +6,7 @@ from minik8s.api.validation.address_rules import validate_ip
 from minik8s.api.validation.job_rules import validate_domain_prefixed_path
 from minik8s.api.validation.rules import Field, Items, Table
 from minik8s.api.validation.service_rules import NOT_AN_ADDRESS, validate_host
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     forbidden_field,
@@ -15,7 +15,6 @@ from minik8s.apimachinery.errors import (
     required,
     too_long,
 )
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.autoscaling.autoscalers import REFERENCE
 from minik8s.apiserver.registry.core.service import balancer_warnings, ingress_addresses
@@ -31,14 +30,14 @@ _PATH_TYPES = ("Exact", "ImplementationSpecific", "Prefix")
 _MAX_HOSTS_SHOWN = 3
 
 
-def _hosts_cell(rules: Sequence[Object]) -> str:
+def _hosts_cell(rules: Sequence[v1.IngressRule]) -> str:
     hosts = [rule["host"] for rule in rules[:_MAX_HOSTS_SHOWN] if rule.get("host")]
     text = ",".join(hosts) or "*"
     more = len(rules) - _MAX_HOSTS_SHOWN
     return f"{text} + {more} more..." if more > 0 and hosts else text
 
 
-class IngressStrategy(Strategy):
+class IngressStrategy(Strategy[v1.Ingress]):
     has_status = True
     has_generation = True
     columns = (
@@ -56,7 +55,7 @@ class IngressStrategy(Strategy):
         AGE,
     )
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.Ingress) -> list[FieldError]:
         spec = obj.get("spec") or {}
         errors: list[FieldError] = []
         if not spec.get("rules") and "defaultBackend" not in spec:
@@ -64,7 +63,7 @@ class IngressStrategy(Strategy):
             errors.append(invalid_value("spec", spec.get("rules"), detail))
         return errors + _SPEC(spec, "spec")
 
-    def validate(self, obj: Object) -> list[FieldError]:
+    def validate(self, obj: v1.Ingress) -> list[FieldError]:
         errors = super().validate(obj)
         annotation = (obj["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION)
         if annotation is not None and (obj.get("spec") or {}).get("ingressClassName", annotation) != annotation:
@@ -72,16 +71,16 @@ class IngressStrategy(Strategy):
             errors.append(invalid_value(f"annotations.{_CLASS_ANNOTATION}", annotation, detail))
         return errors
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.Ingress, old: v1.Ingress | None = None) -> list[str]:
         has_annotation = _CLASS_ANNOTATION in (obj["metadata"].get("annotations") or {})
         if old is not None or not has_annotation or "ingressClassName" in obj["spec"]:
             return []
         return [f"annotation \"{_CLASS_ANNOTATION}\" is deprecated, please use 'spec.ingressClassName' instead"]
 
-    def status_warnings(self, obj: Object) -> list[str]:
+    def status_warnings(self, obj: v1.Ingress) -> list[str]:
         return balancer_warnings(obj)
 
-    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def status_rules(self, new: v1.Ingress, old: v1.Ingress) -> list[FieldError]:
         entries = ((new.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
         errors: list[FieldError] = []
         for i, entry in enumerate(entries):
@@ -100,7 +99,7 @@ def _validate_host(host: str, path: str) -> list[FieldError]:
 _TLS = Table(Items("hosts", rule=_validate_host), Field("secretName", form=names.dns1123_subdomain))
 
 
-def _validate_ingress_rule(rule: Object, path: str) -> list[FieldError]:
+def _validate_ingress_rule(rule: v1.IngressRule, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     host = rule.get("host")
     if host:
@@ -113,7 +112,7 @@ def _validate_ingress_rule(rule: Object, path: str) -> list[FieldError]:
     return errors + Items("paths", need=True, rule=_validate_http_path)(rule["http"], f"{path}.http")
 
 
-def _validate_http_path(entry: Object, path: str) -> list[FieldError]:
+def _validate_http_path(entry: v1.HTTPIngressPath, path: str) -> list[FieldError]:
     route = entry.get("path", "")
     kind = entry.get("pathType")
     if kind is None:
@@ -130,7 +129,7 @@ def _validate_http_path(entry: Object, path: str) -> list[FieldError]:
     return errors + _validate_backend(entry.get("backend") or {}, f"{path}.backend")
 
 
-def _validate_backend(backend: Object, path: str) -> list[FieldError]:
+def _validate_backend(backend: v1.IngressBackend, path: str) -> list[FieldError]:
     """Validate a backend: either a resource, or a Service with a port's name or number."""
     service = backend.get("service")
     resource = backend.get("resource")
@@ -169,14 +168,14 @@ _SPEC = Table(
 )
 
 
-def _parameters_cell(parameters: Object) -> str:
+def _parameters_cell(parameters: v1.IngressClassParametersReference) -> str:
     if not parameters:
         return "<none>"
     group = f".{parameters['apiGroup']}" if parameters.get("apiGroup") else ""
     return f"{parameters.get('kind', '')}{group}/{parameters.get('name', '')}"
 
 
-class IngressClassStrategy(Strategy):
+class IngressClassStrategy(Strategy[v1.IngressClass]):
     has_generation = True
     columns = (
         NAME,
@@ -189,12 +188,12 @@ class IngressClassStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.IngressClass) -> None:
         parameters = (obj.get("spec") or {}).get("parameters")
         if parameters is not None:
             parameters.setdefault("scope", "Cluster")
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.IngressClass) -> list[FieldError]:
         spec = obj.get("spec") or {}
         controller = spec.get("controller", "")
         errors: list[FieldError] = []
@@ -208,11 +207,11 @@ class IngressClassStrategy(Strategy):
             errors += _validate_parameters(spec["parameters"], "spec.parameters")
         return errors
 
-    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+    def update_rules(self, new: v1.IngressClass, old: v1.IngressClass) -> list[FieldError]:
         return self.immutable(new, old, "spec.controller")
 
 
-def _validate_parameters(parameters: Object, path: str) -> list[FieldError]:
+def _validate_parameters(parameters: v1.IngressClassParametersReference, path: str) -> list[FieldError]:
     errors = _REFERENCE(parameters, path)
     scope = parameters.get("scope")
     namespace = parameters.get("namespace")

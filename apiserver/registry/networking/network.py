@@ -7,9 +7,8 @@ from minik8s.api.validation import objectmeta
 from minik8s.api.validation.address_rules import validate_cidr, validate_ip, warn_of_cidr
 from minik8s.api.validation.objectmeta import IMMUTABLE
 from minik8s.api.validation.rules import Field, Items, Table
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
@@ -22,7 +21,10 @@ _POLICY_PROTOCOLS = ("TCP", "UDP", "SCTP")
 # --- NetworkPolicy ----------------------------------------------------------------------------------------------
 
 
-class NetworkPolicyStrategy(Strategy):
+type _Rule = v1.NetworkPolicyIngressRule | v1.NetworkPolicyEgressRule
+
+
+class NetworkPolicyStrategy(Strategy[v1.NetworkPolicy]):
     has_generation = True
     columns = (
         NAME,
@@ -34,7 +36,7 @@ class NetworkPolicyStrategy(Strategy):
         AGE,
     )
 
-    def default(self, obj: Object) -> None:
+    def default(self, obj: v1.NetworkPolicy) -> None:
         spec = obj.setdefault("spec", {})
         spec.setdefault("podSelector", {})
         if not spec.get("policyTypes"):
@@ -43,18 +45,19 @@ class NetworkPolicyStrategy(Strategy):
             for port in rule.get("ports") or ():
                 port.setdefault("protocol", "TCP")
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.NetworkPolicy) -> list[FieldError]:
         spec = obj["spec"]
         errors = validate_label_selector(spec.get("podSelector"), "spec.podSelector")
-        for direction, peers_field in (("ingress", "from"), ("egress", "to")):
-            for i, rule in enumerate(spec.get(direction) or ()):
-                errors += _validate_policy_rule(rule, peers_field, f"spec.{direction}[{i}]")
+        for rule, path, peers, peers_path in _rules(spec):
+            for i, port in enumerate(rule.get("ports") or ()):
+                errors += _validate_policy_port(port, f"{path}.ports[{i}]")
+            errors += _validate_peers(peers, peers_path)
         kinds = spec.get("policyTypes") or ()
         if len(kinds) > len(_DIRECTIONS):
             return [*errors, invalid_value("spec.policyTypes", kinds, "may not specify more than two policyTypes")]
         return errors + Items("policyTypes", choices=_DIRECTIONS)(spec, "spec")
 
-    def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
+    def warnings(self, obj: v1.NetworkPolicy, old: v1.NetworkPolicy | None = None) -> list[str]:
         warnings = []
         for block, path in _ip_blocks(obj):
             warnings += warn_of_cidr(block["cidr"], f"{path}.cidr")
@@ -63,21 +66,26 @@ class NetworkPolicyStrategy(Strategy):
         return warnings
 
 
-def _ip_blocks(policy: Object) -> Iterator[tuple[Object, str]]:
+def _ip_blocks(policy: v1.NetworkPolicy) -> Iterator[tuple[v1.IPBlock, str]]:
     """Yield each ``ipBlock`` of a NetworkPolicy with its field path."""
-    for direction, peers_field in (("ingress", "from"), ("egress", "to")):
-        for i, rule in enumerate(policy["spec"].get(direction) or ()):
-            for j, peer in enumerate(rule.get(peers_field) or ()):
-                if "ipBlock" in peer:
-                    yield peer["ipBlock"], f"spec.{direction}[{i}].{peers_field}[{j}].ipBlock"
+    for _, _, peers, path in _rules(policy["spec"]):
+        for i, peer in enumerate(peers):
+            if "ipBlock" in peer:
+                yield peer["ipBlock"], f"{path}[{i}].ipBlock"
 
 
-def _validate_policy_rule(rule: Object, peers_field: str, path: str) -> list[FieldError]:
+def _rules(spec: v1.NetworkPolicySpec) -> Iterator[tuple[_Rule, str, list[v1.NetworkPolicyPeer], str]]:
+    """Yield each rule and its path, with its peers and their path."""
+    for i, ingress in enumerate(spec.get("ingress") or ()):
+        yield ingress, f"spec.ingress[{i}]", ingress.get("from") or [], f"spec.ingress[{i}].from"
+    for i, egress in enumerate(spec.get("egress") or ()):
+        yield egress, f"spec.egress[{i}]", egress.get("to") or [], f"spec.egress[{i}].to"
+
+
+def _validate_peers(peers: list[v1.NetworkPolicyPeer], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
-    for i, port in enumerate(rule.get("ports") or ()):
-        errors += _validate_policy_port(port, f"{path}.ports[{i}]")
-    for i, peer in enumerate(rule.get(peers_field) or ()):
-        item_path = f"{path}.{peers_field}[{i}]"
+    for i, peer in enumerate(peers):
+        item_path = f"{path}[{i}]"
         for kind in ("podSelector", "namespaceSelector"):
             errors += validate_label_selector(peer.get(kind), f"{item_path}.{kind}")
         if "ipBlock" in peer:
@@ -90,7 +98,7 @@ def _validate_policy_rule(rule: Object, peers_field: str, path: str) -> list[Fie
     return errors
 
 
-def _validate_policy_port(port: Object, path: str) -> list[FieldError]:
+def _validate_policy_port(port: v1.NetworkPolicyPort, path: str) -> list[FieldError]:
     """Validate a rule's port: a name, a number, or a range from ``port`` to ``endPort``."""
     errors: list[FieldError] = []
     number = port.get("port")
@@ -112,7 +120,7 @@ def _validate_policy_port(port: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_ip_block(block: Object, path: str) -> list[FieldError]:
+def _validate_ip_block(block: v1.IPBlock, path: str) -> list[FieldError]:
     if not block.get("cidr"):
         return [required(f"{path}.cidr")]
     errors = validate_cidr(block["cidr"], f"{path}.cidr")
@@ -133,7 +141,7 @@ def _validate_ip_block(block: Object, path: str) -> list[FieldError]:
 # --- addresses --------------------------------------------------------------------------------------------------
 
 
-class ServiceCIDRStrategy(Strategy):
+class ServiceCIDRStrategy(Strategy[v1.ServiceCIDR]):
     has_status = True
     columns = (
         NAME,
@@ -141,14 +149,14 @@ class ServiceCIDRStrategy(Strategy):
         AGE,
     )
 
-    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+    def prepare_for_status_update(self, new: v1.ServiceCIDR, old: v1.ServiceCIDR) -> None:
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.ServiceCIDR) -> list[FieldError]:
         return _validate_cidrs((obj.get("spec") or {}).get("cidrs") or [])
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.ServiceCIDR, old: v1.ServiceCIDR) -> list[FieldError]:
         """Validate an update. The CIDRs are immutable, except that a second one may be added for dual-stack."""
         errors = objectmeta.validate_update(new["metadata"], old["metadata"])
         new_cidrs = (new.get("spec") or {}).get("cidrs") or []
@@ -186,7 +194,7 @@ def _validate_canonical_cidr(cidr: str, path: str) -> list[FieldError]:
     return [] if cidr == canonical else [invalid_value(path, cidr, f'must be in canonical form ("{canonical}")')]
 
 
-def _parent_cell(parent: Object) -> str:
+def _parent_cell(parent: v1.ParentReference) -> str:
     resource = ".".join(parent[field] for field in ("resource", "group") if parent.get(field))
     return "/".join(part for part in (resource, parent.get("namespace"), parent.get("name")) if part)
 
@@ -199,14 +207,14 @@ _PARENT = Table(
 )
 
 
-class IPAddressStrategy(Strategy):
+class IPAddressStrategy(Strategy[v1.IPAddress]):
     columns = (
         NAME,
         Column("ParentRef", at("spec.parentRef", {}, _parent_cell), description="The object that has the address."),
         AGE,
     )
 
-    def rules(self, obj: Object) -> list[FieldError]:
+    def rules(self, obj: v1.IPAddress) -> list[FieldError]:
         parent = (obj.get("spec") or {}).get("parentRef")
         if parent is None:
             return [required("spec.parentRef")]
@@ -218,6 +226,6 @@ class IPAddressStrategy(Strategy):
         canonical = str(ipaddress.ip_address(name))
         return [] if name == canonical else [f'must be in canonical form ("{canonical}")']
 
-    def validate_update(self, new: Object, old: Object) -> list[FieldError]:
+    def validate_update(self, new: v1.IPAddress, old: v1.IPAddress) -> list[FieldError]:
         errors = objectmeta.validate_update(new["metadata"], old["metadata"])
         return errors + self.immutable(new, old, "spec.parentRef")

@@ -6,16 +6,17 @@ A *charge* is a binding's ``admitted`` field: a number of ``pods``, the ``usage`
 
 import copy
 from collections.abc import Iterable, Sequence
+from typing import Any
 
 from minik8s.addons.federation.kinds import CRON_JOB, DEPLOYMENT, JOB, SCALABLE, Kind, is_finished, pod_template
 from minik8s.addons.federation.volumes import claim_prefixes, claim_templates
 from minik8s.api.podresources import Amounts, add, amounts, qos_class
-from minik8s.api.resourcequota import ClaimEvaluator, PodEvaluator, in_all_scopes, total
+from minik8s.api.resourcequota import ClaimEvaluator, Evaluator, PodEvaluator, in_all_scopes, total
 from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
 
-_PODS = PodEvaluator()
-_CLAIMS = ClaimEvaluator()
+_PODS: Evaluator[Any] = PodEvaluator()
+_CLAIMS: Evaluator[Any] = ClaimEvaluator()
 _SCOPE_FIELDS = ("activeDeadlineSeconds", "priorityClassName", "affinity")
 #: The kinds whose pods belong to an object in between.
 _POD_OWNERS = {DEPLOYMENT: "ReplicaSet", CRON_JOB: "Job"}

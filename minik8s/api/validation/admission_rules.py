@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.rules import Field, Items, Rule, Table
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -18,7 +18,7 @@ from minik8s.apimachinery.errors import (
     required,
     too_many,
 )
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apimachinery.selectors import validate_label_selector
 
 _NO_SIDE_EFFECTS = ("None", "NoneOnDryRun")
@@ -35,7 +35,7 @@ _FAILURE_POLICY = Field("failurePolicy", choices=("Fail", "Ignore"))
 def _wildcard_list_rule(field: str, noun: str) -> Rule:
     """Return a rule that requires a non-empty list in which ``*``, if present, is the only entry."""
 
-    def rule(holder: Object, path: str) -> list[FieldError]:
+    def rule(holder: ReadOnlyObject, path: str) -> list[FieldError]:
         values = holder.get(field)
         if not values:
             return [required(f"{path}.{field}")]
@@ -79,7 +79,7 @@ def _validate_resources(resources: list[str], path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_match_conditions(conditions: list[Object], path: str) -> list[FieldError]:
+def _validate_match_conditions(conditions: list[v1.MatchCondition], path: str) -> list[FieldError]:
     errors = [too_many(path, len(conditions), _MAX_CONDITIONS)] if len(conditions) > _MAX_CONDITIONS else []
     seen: set[str] = set()
     for i, condition in enumerate(conditions):
@@ -121,7 +121,9 @@ _MATCH_CONDITIONS = Field("matchConditions", rule=_validate_match_conditions)
 # --- webhooks --------------------------------------------------------------------------------------------------------
 
 
-def validate_webhooks(webhooks: list[Object], old: list[Object] | None = None) -> list[FieldError]:
+def validate_webhooks(
+    webhooks: list[v1.MutatingWebhook], old: list[v1.MutatingWebhook] | None = None
+) -> list[FieldError]:
     """Validate a configuration's webhooks. An update may keep the violations that the ``old`` webhooks already had."""
     stored = old or []
     had_side_effects = any(hook.get("sideEffects") not in _NO_SIDE_EFFECTS for hook in stored)
@@ -175,7 +177,7 @@ def _validate_url(url: str, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_service(service: Object, path: str) -> list[FieldError]:
+def _validate_service(service: v1.ServiceReference, path: str) -> list[FieldError]:
     """Validate a webhook's Service reference. Each segment of its path must be a DNS subdomain."""
     errors = [
         required(f"{path}.{field}", f"service {field} is required")
@@ -219,7 +221,7 @@ def _validate_review_versions(versions: list[str], path: str, require_known_vers
     return errors
 
 
-def validate_client(client: Object, path: str) -> list[FieldError]:
+def validate_client(client: v1.WebhookClientConfig, path: str) -> list[FieldError]:
     """Validate a webhook's ``clientConfig``, which has either a URL or a Service reference."""
     if ("url" in client) == ("service" in client):
         return [required(path, "exactly one of url or service is required")]
@@ -233,7 +235,11 @@ def _side_effects_rule(choices: tuple[str, ...]) -> Rule:
     lists ``choices``. An empty string counts as present, and is rejected by a separate rule.
     """
     why = f"must specify one of {', '.join(choices)}"
-    return lambda webhook, path: [] if "sideEffects" in webhook else [required(f"{path}.sideEffects", why)]
+
+    def rule(webhook: v1.MutatingWebhook, path: str) -> list[FieldError]:
+        return [] if "sideEffects" in webhook else [required(f"{path}.sideEffects", why)]
+
+    return rule
 
 
 #: The webhook rules, by the allowed values of ``sideEffects``.
@@ -269,7 +275,7 @@ _CEL_RESERVED = frozenset(
 _NOTHING_TO_EVALUATE = "validations or auditAnnotations must contain at least one item"
 
 
-def validate_policy(spec: Object, name: str, path: str) -> list[FieldError]:
+def validate_policy(spec: v1.ValidatingAdmissionPolicySpec, name: str, path: str) -> list[FieldError]:
     """Validate the spec of the ValidatingAdmissionPolicy called ``name``."""
     errors = POLICY(spec, path)
     annotations = spec.get("auditAnnotations") or []
@@ -290,14 +296,14 @@ def validate_policy(spec: Object, name: str, path: str) -> list[FieldError]:
     return errors + validate_annotations(spec, path)
 
 
-def _validate_constraints(match: Object, path: str) -> list[FieldError]:
+def _validate_constraints(match: v1.MatchResources, path: str) -> list[FieldError]:
     errors = MATCH_RESOURCES(match, path)
     if not match.get("resourceRules"):
         errors.append(required(f"{path}.resourceRules"))
     return errors
 
 
-def _validate_param_kind(kind: Object, path: str) -> list[FieldError]:
+def _validate_param_kind(kind: v1.ParamKind, path: str) -> list[FieldError]:
     api_version_path = f"{path}.apiVersion"
     api_version = kind.get("apiVersion", "")
     name = kind.get("kind", "")
@@ -323,12 +329,12 @@ def _validate_param_kind(kind: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_expression(holder: Object, path: str) -> list[FieldError]:
+def _validate_expression(holder: v1.Validation | v1.Variable, path: str) -> list[FieldError]:
     expression = holder.get("expression", "").strip()
     return [] if expression else [required(f"{path}.expression", "expression is not specified")]
 
 
-def _validate_variable(variable: Object, path: str) -> list[FieldError]:
+def _validate_variable(variable: v1.Variable, path: str) -> list[FieldError]:
     name = variable.get("name", "")
     errors: list[FieldError] = []
     if not name.strip():
@@ -338,7 +344,7 @@ def _validate_variable(variable: Object, path: str) -> list[FieldError]:
     return errors + _validate_expression(variable, path)
 
 
-def _validate_message_fields(validation: Object, path: str) -> list[FieldError]:
+def _validate_message_fields(validation: v1.Validation, path: str) -> list[FieldError]:
     message = validation.get("message", "")
     expression = validation.get("messageExpression", "")
     errors: list[FieldError] = []
@@ -351,7 +357,7 @@ def _validate_message_fields(validation: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_audit_annotation(annotation: Object, policy: str, path: str) -> list[FieldError]:
+def _validate_audit_annotation(annotation: v1.AuditAnnotation, policy: str, path: str) -> list[FieldError]:
     key = annotation.get("key", "")
     expression = annotation.get("valueExpression", "")
     key_path = f"{path}.key"
@@ -366,7 +372,7 @@ def _validate_audit_annotation(annotation: Object, policy: str, path: str) -> li
     return errors
 
 
-def validate_param_ref(reference: Object, path: str) -> list[FieldError]:
+def validate_param_ref(reference: v1.ParamRef, path: str) -> list[FieldError]:
     """Validate a binding's ``paramRef``, which has either a name or a selector."""
     name = reference.get("name", "")
     selector = reference.get("selector")
@@ -413,7 +419,7 @@ validate_policy_binding = Table(
     Field("policyName", need=True, form=names.dns1123_subdomain),
     Field("paramRef", rule=validate_param_ref),
     # The misspelt path is upstream's.
-    lambda spec, path: MATCH_RESOURCES(spec.get("matchResources") or {}, f"{path}.matchResources"),
+    Field("matchResources", rule=MATCH_RESOURCES),
     Items("validationActions", choices=("Audit", "Deny", "Warn"), unique=True),
     Field("validationActions", rule=_validate_actions, unset=()),
 )

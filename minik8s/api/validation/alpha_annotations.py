@@ -1,10 +1,8 @@
 """Validation of the annotations that once held taints, tolerations and ``preferAvoidPods``. Nothing else reads them."""
 
-from collections.abc import Callable
-
+from minik8s.api.validation.rules import Rule
 from minik8s.api.validation.scheduling_rules import validate_taints, validate_tolerations
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, Schema, decode, definition, parse_json
 
 TOLERATIONS = "scheduler.alpha.kubernetes.io/tolerations"
@@ -20,9 +18,7 @@ def validate_node_annotations(annotations: dict[str, str], path: str) -> list[Fi
     return _validate_list(annotations, _TAINTS, "Taint", validate_taints, path) + _validate_avoided(annotations, path)
 
 
-def _validate_list(
-    annotations: dict[str, str], key: str, kind: str, rule: Callable[[list[Object], str], list[FieldError]], path: str
-) -> list[FieldError]:
+def _validate_list(annotations: dict[str, str], key: str, kind: str, rule: Rule, path: str) -> list[FieldError]:
     if not annotations.get(key):
         return []
     schema = Schema("list", f"[]core.{kind}")

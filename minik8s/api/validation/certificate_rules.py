@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.objectmeta import validate_annotations
-from minik8s.apimachinery import meta, names
+from minik8s.apimachinery import meta, names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -21,7 +21,6 @@ from minik8s.apimachinery.errors import (
     required,
     too_long,
 )
-from minik8s.apimachinery.meta import Object
 
 _USAGES = (
     "any", "cert sign", "client auth", "code signing", "content commitment", "crl sign", "data encipherment",
@@ -45,7 +44,19 @@ _BAD_SIGNATURE = {
 _PEM_BOUNDARY = re.compile(rb"-----BEGIN ([A-Z0-9 ]*)-----[ \t\r]*\n|-----END ([A-Z0-9 ]*)-----")
 
 
-def validate_request(csr: Object, old: Object | None = None) -> list[FieldError]:
+type _Request = v1.CertificateSigningRequest | v1.PodCertificateRequest
+type _WithSigner = (
+    v1.CertificateSigningRequestSpec
+    | v1.PodCertificateRequestSpec
+    | v1.ClusterTrustBundleSpec
+    | v1.ClusterTrustBundleProjection
+    | v1.PodCertificateProjection
+)
+
+
+def validate_request(
+    csr: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest | None = None
+) -> list[FieldError]:
     """Validate a CertificateSigningRequest, tolerating violations that ``old`` already had."""
     spec = csr.get("spec") or {}
     old_spec = (old or {}).get("spec") or {}
@@ -101,7 +112,7 @@ def validate_signer_name(name: str, path: str) -> list[FieldError]:
     return errors + _validate_dns_labels(segments[1], names.dns1123_subdomain, path)
 
 
-def validate_signer_domain(spec: Object, path: str = "spec") -> list[FieldError]:
+def validate_signer_domain(spec: _WithSigner, path: str = "spec") -> list[FieldError]:
     """Refuse a signer's domain of one label. Only for a new object: such names were stored by <= 0.7.0."""
     domain, slash, _ = (spec.get("signerName") or "").partition("/")
     if not slash or "." in domain:
@@ -213,21 +224,23 @@ def _certificate_problem(data: bytes) -> str | None:
     return None if blocks else "must contain at least one CERTIFICATE PEM block"
 
 
-def _issued_certificate(csr: Object) -> str:
+def _issued_certificate(csr: v1.CertificateSigningRequest) -> str:
     return str((csr.get("status") or {}).get("certificate", ""))
 
 
-def _conditions_of(csr: Object) -> list[Object]:
+def _conditions_of(csr: v1.CertificateSigningRequest) -> list[v1.Condition]:
     return (csr.get("status") or {}).get("conditions") or []
 
 
-def _conditions_of_type(csr: Object, kind: str) -> list[Object]:
+def _conditions_of_type(csr: v1.CertificateSigningRequest, kind: str) -> list[v1.Condition]:
     return [condition for condition in _conditions_of(csr) if condition.get("type") == kind]
 
 
-def _validate_conditions(csr: Object, old: Object | None) -> list[FieldError]:
+def _validate_conditions(
+    csr: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest | None
+) -> list[FieldError]:
     """Validate a request's conditions, tolerating the kinds of violation that ``old`` already had."""
-    old_types = [condition.get("type", "") for condition in _conditions_of(old or {})]
+    old_types = [condition.get("type", "") for condition in _conditions_of(old)] if old else []
     allow_both_decisions = all(decision in old_types for decision in _DECISIONS)
     allow_duplicates = any(repeated(old_types))
 
@@ -254,7 +267,9 @@ def _validate_conditions(csr: Object, old: Object | None) -> list[FieldError]:
     return errors
 
 
-def validate_request_update(new: Object, old: Object, *, decides: bool, signs: bool) -> list[FieldError]:
+def validate_request_update(
+    new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest, *, decides: bool, signs: bool
+) -> list[FieldError]:
     """Validate an update of a CertificateSigningRequest.
 
     ``decides`` is true for an update through ``/approval``, the only one that may add Approved or Denied conditions.
@@ -284,7 +299,7 @@ def validate_request_update(new: Object, old: Object, *, decides: bool, signs: b
     return errors
 
 
-def keep_decisions(new: Object, old: Object) -> None:
+def keep_decisions(new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest) -> None:
     """Keep the stored Approved and Denied conditions, so that a signer need not repeat them exactly."""
     for kind in _DECISIONS:
         old_conditions = _conditions_of_type(old, kind)
@@ -294,7 +309,7 @@ def keep_decisions(new: Object, old: Object) -> None:
             conditions[:] = [next(stored) if c.get("type") == kind else c for c in conditions]
 
 
-def stamp_conditions(new: Object, old: Object) -> None:
+def stamp_conditions(new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest) -> None:
     """Set each condition's ``lastUpdateTime`` and ``lastTransitionTime`` unless the client did."""
     now = meta.now_rfc3339()
     for condition in (new.get("status") or {}).get("conditions") or ():
@@ -303,7 +318,7 @@ def stamp_conditions(new: Object, old: Object) -> None:
     stamp_transition_times(new, old)
 
 
-def stamp_transition_times(new: Object, old: Object) -> None:
+def stamp_transition_times(new: _Request, old: _Request) -> None:
     """Set each condition's ``lastTransitionTime`` unless the client did."""
     now = meta.now_rfc3339()
     old_times = {

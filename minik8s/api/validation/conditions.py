@@ -5,9 +5,8 @@ from math import inf
 
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.rules import Field, Table
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, too_long
-from minik8s.apimachinery.meta import Object
 
 _REASON = re.compile(r"[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?")
 _BAD_REASON = (
@@ -41,7 +40,7 @@ _CONDITION = Table(
 )
 
 
-def validate_conditions(conditions: list[Object], path: str) -> list[FieldError]:
+def validate_conditions(conditions: list[v1.Condition], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for i, is_duplicate in enumerate(repeated(c.get("type", "") for c in conditions)):
         if is_duplicate:

@@ -4,13 +4,15 @@ siblings.
 Parts of a container are validated in ``environment``, ``mounts``, ``probes``, ``resource_rules`` and ``security``.
 """
 
+from typing import Final
+
 from minik8s.api.validation.environment import ENV_VARIABLE, validate_env_from
 from minik8s.api.validation.mounts import Volumes, validate_devices, validate_mounts
 from minik8s.api.validation.probes import PROBES, validate_lifecycle, validate_probes
 from minik8s.api.validation.resource_rules import validate_resources
 from minik8s.api.validation.rules import Field, Items, Table
 from minik8s.api.validation.security import validate_container_security
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -21,7 +23,6 @@ from minik8s.apimachinery.errors import (
     required,
     too_many,
 )
-from minik8s.apimachinery.meta import Object
 from minik8s.util.preemption import checkpoint
 
 PROTOCOLS = ("SCTP", "TCP", "UDP")
@@ -32,7 +33,15 @@ _INIT_FORBIDDEN = "may not be set for init containers without restartPolicy=Alwa
 _EPHEMERAL = "cannot be set for an Ephemeral Container"
 _MAX_RESTART_RULES = 20
 _MAX_EXIT_CODES = 255
-_NOT_EPHEMERAL = ("ports", "resources", "resizePolicy", "restartPolicy", "restartPolicyRules", *PROBES, "lifecycle")
+_NOT_EPHEMERAL: Final = (
+    "ports",
+    "resources",
+    "resizePolicy",
+    "restartPolicy",
+    "restartPolicyRules",
+    *PROBES,
+    "lifecycle",
+)
 
 
 # --- ports ------------------------------------------------------------------------------------------------------
@@ -45,7 +54,7 @@ _PORT = Table(
 )
 
 
-def _validate_ports(ports: list[Object], path: str) -> list[FieldError]:
+def _validate_ports(ports: list[v1.ContainerPort], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for i, port in enumerate(ports):
@@ -60,7 +69,7 @@ def _validate_ports(ports: list[Object], path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_host_ports(containers: list[Object], path: str) -> list[FieldError]:
+def _validate_host_ports(containers: list[v1.Container], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for i, container in enumerate(containers):
@@ -82,7 +91,7 @@ class PodContext:
 
     __slots__ = ("claims", "grace_period", "host_users", "restart_policy", "volumes")
 
-    def __init__(self, spec: Object, volumes: Volumes) -> None:
+    def __init__(self, spec: v1.PodSpec, volumes: Volumes) -> None:
         self.volumes = volumes
         self.grace_period: int | None = spec.get("terminationGracePeriodSeconds")
         self.restart_policy: str = spec.get("restartPolicy", "")
@@ -90,7 +99,7 @@ class PodContext:
         self.claims = frozenset(c["name"] for c in spec.get("resourceClaims") or () if c.get("name"))
 
 
-def validate_containers(spec: Object, volumes: Volumes, path: str) -> list[FieldError]:
+def validate_containers(spec: v1.PodSpec, volumes: Volumes, path: str) -> list[FieldError]:
     """Validate all containers and init containers of a pod spec."""
     containers = spec.get("containers") or []
     pod = PodContext(spec, volumes)
@@ -111,7 +120,9 @@ def validate_containers(spec: Object, volumes: Volumes, path: str) -> list[Field
     return errors
 
 
-def _validate_regular_container(container: Object, pod: PodContext, seen: set[str], path: str) -> list[FieldError]:
+def _validate_regular_container(
+    container: v1.Container, pod: PodContext, seen: set[str], path: str
+) -> list[FieldError]:
     """Validate a container that is neither an init container nor ephemeral."""
     errors = _validate_container(container, pod, path)
     errors += _validate_unique_name(container, seen, path)
@@ -122,7 +133,7 @@ def _validate_regular_container(container: Object, pod: PodContext, seen: set[st
     return errors
 
 
-def _validate_unique_name(container: Object, seen: set[str], path: str) -> list[FieldError]:
+def _validate_unique_name(container: v1.Container, seen: set[str], path: str) -> list[FieldError]:
     name = container.get("name", "")
     if name and name in seen:
         return [duplicate(f"{path}.name", name)]
@@ -130,7 +141,7 @@ def _validate_unique_name(container: Object, seen: set[str], path: str) -> list[
     return []
 
 
-def _validate_restart_policy(container: Object, path: str) -> list[FieldError]:
+def _validate_restart_policy(container: v1.Container, path: str) -> list[FieldError]:
     """Validate a container's own ``restartPolicy`` and its ``restartPolicyRules``."""
     if container.get("restartPolicyRules") and "restartPolicy" not in container:
         detail = "must specify restartPolicy when restart rules are used"
@@ -138,7 +149,7 @@ def _validate_restart_policy(container: Object, path: str) -> list[FieldError]:
     return _RESTART(container, path)
 
 
-def _validate_restart_rules(rules: list[Object], path: str) -> list[FieldError]:
+def _validate_restart_rules(rules: list[v1.ContainerRestartRule], path: str) -> list[FieldError]:
     errors = [too_many(path, len(rules), _MAX_RESTART_RULES)] if len(rules) > _MAX_RESTART_RULES else []
     for i, rule in enumerate(rules):
         errors += _RESTART_RULE(rule, f"{path}[{i}]")
@@ -167,7 +178,7 @@ _RESTART = Table(
 )
 
 
-def _validate_init_container(container: Object, pod: PodContext, path: str) -> list[FieldError]:
+def _validate_init_container(container: v1.Container, pod: PodContext, path: str) -> list[FieldError]:
     """Validate an init container's probes and lifecycle hooks, which only a sidecar may have."""
     if container.get("restartPolicy") == "Always":
         errors = validate_lifecycle(container, pod.grace_period, path)
@@ -177,7 +188,7 @@ def _validate_init_container(container: Object, pod: PodContext, path: str) -> l
     ]
 
 
-def validate_ephemeral_containers(spec: Object, volumes: Volumes, path: str) -> list[FieldError]:
+def validate_ephemeral_containers(spec: v1.PodSpec, volumes: Volumes, path: str) -> list[FieldError]:
     """Validate a pod's ephemeral containers. Their names must be unique in the pod, and they may not set fields such as
     ports, resources, probes or lifecycle hooks.
     """
@@ -205,7 +216,7 @@ def validate_ephemeral_containers(spec: Object, volumes: Volumes, path: str) -> 
     return errors
 
 
-def validate_image_whitespace(container: Object, path: str) -> list[FieldError]:
+def validate_image_whitespace(container: v1.Container, path: str) -> list[FieldError]:
     """Reject whitespace around an image name. Checked only for pods, because stored templates may have it."""
     image = container.get("image", "")
     if image.strip() == image:
@@ -224,7 +235,7 @@ _CONTAINER = Table(
 _PULL_POLICY = Table(Field("imagePullPolicy", need=True, choices=PULL_POLICIES))
 
 
-def _validate_container(container: Object, pod: PodContext, path: str) -> list[FieldError]:
+def _validate_container(container: v1.Container, pod: PodContext, path: str) -> list[FieldError]:
     """Validate the fields common to regular, init and ephemeral containers."""
     checkpoint()
     errors = _CONTAINER(container, path) + _validate_volume_use(container, pod, path)
@@ -238,7 +249,7 @@ def _validate_container(container: Object, pod: PodContext, path: str) -> list[F
     return errors
 
 
-def _validate_volume_use(container: Object, pod: PodContext, path: str) -> list[FieldError]:
+def _validate_volume_use(container: v1.Container, pod: PodContext, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if "env" in container:
         errors += _validate_env_files(container["env"], pod.volumes, f"{path}.env")
@@ -249,7 +260,7 @@ def _validate_volume_use(container: Object, pod: PodContext, path: str) -> list[
     return errors
 
 
-def _validate_env_files(variables: list[Object], volumes: Volumes, path: str) -> list[FieldError]:
+def _validate_env_files(variables: list[v1.EnvVar], volumes: Volumes, path: str) -> list[FieldError]:
     """Validate that each ``fileKeyRef`` names an emptyDir volume, where an earlier container can write the file."""
     errors: list[FieldError] = []
     for i, variable in enumerate(variables):
@@ -265,7 +276,9 @@ def _validate_env_files(variables: list[Object], volumes: Volumes, path: str) ->
     return errors
 
 
-def _validate_resize_policy(policies: list[Object], restart_policy: str, path: str) -> list[FieldError]:
+def _validate_resize_policy(
+    policies: list[v1.ContainerResizePolicy], restart_policy: str, path: str
+) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for i, entry in enumerate(policies):

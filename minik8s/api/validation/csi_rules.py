@@ -8,7 +8,7 @@ from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.objectmeta import IMMUTABLE, NON_NEGATIVE
 from minik8s.api.validation.rules import Field, Table
 from minik8s.api.validation.volumes import validate_csi_driver_name
-from minik8s.apimachinery import names, quantity
+from minik8s.apimachinery import names, quantity, v1
 from minik8s.apimachinery.equality import semantic_equal
 from minik8s.apimachinery.errors import (
     FieldError,
@@ -19,7 +19,6 @@ from minik8s.apimachinery.errors import (
     required,
     too_long,
 )
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
 
 _MAX_METADATA = 256 * 1024
@@ -32,7 +31,7 @@ _ONE_SOURCE = "must specify exactly one of inlineVolumeSpec and persistentVolume
 # --- VolumeAttachment -------------------------------------------------------------------------------------------
 
 
-def validate_attachment(obj: Object) -> list[FieldError]:
+def validate_attachment(obj: v1.VolumeAttachment) -> list[FieldError]:
     """Validate the spec and status of a VolumeAttachment."""
     spec = obj.get("spec") or {}
     status = obj.get("status") or {}
@@ -59,7 +58,7 @@ def validate_attachment(obj: Object) -> list[FieldError]:
     return errors
 
 
-def validate_new_attachment(obj: Object) -> list[FieldError]:
+def validate_new_attachment(obj: v1.VolumeAttachment) -> list[FieldError]:
     """Apply the extra checks that storage/v1 has for new VolumeAttachments only."""
     spec = obj.get("spec") or {}
     errors = validate_csi_driver_name(spec.get("attacher", ""), "spec.attacher")
@@ -73,7 +72,7 @@ def validate_new_attachment(obj: Object) -> list[FieldError]:
 # --- CSIDriver --------------------------------------------------------------------------------------------------
 
 
-def _validate_tokens(tokens: list[Object], path: str) -> list[FieldError]:
+def _validate_tokens(tokens: list[v1.CSITokenRequest], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for i, is_duplicate in enumerate(repeated(token.get("audience", "") for token in tokens)):
         if is_duplicate:
@@ -83,7 +82,7 @@ def _validate_tokens(tokens: list[Object], path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_tokens_in_secrets(spec: Object, path: str) -> list[FieldError]:
+def _validate_tokens_in_secrets(spec: v1.CSIDriverSpec, path: str) -> list[FieldError]:
     enabled = spec.get("serviceAccountTokenInSecrets")
     if enabled is None or spec.get("tokenRequests"):
         return []
@@ -109,7 +108,7 @@ validate_driver = Table(
 )
 
 
-def validate_driver_update(spec: Object, before: Object, path: str) -> list[FieldError]:
+def validate_driver_update(spec: v1.CSIDriverSpec, before: v1.CSIDriverSpec, path: str) -> list[FieldError]:
     # The misspelt first path is upstream's.
     reported_names = {"attachRequired": "attachedRequired", "volumeLifecycleModes": "volumeLifecycleModes"}
     return [
@@ -122,7 +121,7 @@ def validate_driver_update(spec: Object, before: Object, path: str) -> list[Fiel
 # --- CSINode ----------------------------------------------------------------------------------------------------
 
 
-def validate_csi_node(drivers: list[Object], path: str) -> list[FieldError]:
+def validate_csi_node(drivers: list[v1.CSINodeDriver], path: str) -> list[FieldError]:
     """Validate the driver entries of a CSINode."""
     errors: list[FieldError] = []
     seen: set[str] = set()
@@ -156,7 +155,9 @@ def _validate_topology_keys(keys: list[str], path: str) -> list[FieldError]:
     return errors
 
 
-def validate_csi_node_update(drivers: list[Object], before: list[Object], path: str) -> list[FieldError]:
+def validate_csi_node_update(
+    drivers: list[v1.CSINodeDriver], before: list[v1.CSINodeDriver], path: str
+) -> list[FieldError]:
     """Validate a CSINode update: drivers may be added and removed, but of an entry only ``allocatable`` may change."""
     stored = {driver.get("name"): driver | {"allocatable": None} for driver in before}
     return [
@@ -177,7 +178,7 @@ validate_capacity = Table(
 )
 
 
-def validate_capacity_update(new: Object, old: Object) -> list[FieldError]:
+def validate_capacity_update(new: v1.CSIStorageCapacity, old: v1.CSIStorageCapacity) -> list[FieldError]:
     """Reject changes to a CSIStorageCapacity's topology and storage class."""
     return [
         invalid_value(field, new.get(field), IMMUTABLE)

@@ -11,7 +11,7 @@ import orjson
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.rules import Field, Rule, Table
 from minik8s.api.validation.volumes import validate_csi_driver_name
-from minik8s.apimachinery import meta, names
+from minik8s.apimachinery import meta, names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -21,7 +21,7 @@ from minik8s.apimachinery.errors import (
     too_long,
     too_many,
 )
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 
 MAX_RESULTS = 32
 _MAX_SELECTORS = 32
@@ -47,9 +47,13 @@ Names = dict[str, frozenset[str]]
 """A claim's request names, each with the names of its subrequests."""
 
 
+type _Request = v1.ExactDeviceRequest | v1.DeviceSubRequest
+type _Configuration = v1.DeviceClaimConfiguration | v1.DeviceAllocationConfiguration
+
+
 def validate_list(
-    holder: Object,
-    name: str,
+    holder: ReadOnlyObject,
+    field: str,
     path: str,
     max_items: int | None,
     rule: Rule,
@@ -59,8 +63,8 @@ def validate_list(
 
     A list with more than ``max_items`` items gets a single error, and its items are not checked.
     """
-    items = holder.get(name) or []
-    field_path = f"{path}.{name}"
+    items = holder.get(field) or []
+    field_path = f"{path}.{field}"
     if max_items is not None and len(items) > max_items:
         return [too_many(field_path, len(items), max_items)]
     errors: list[FieldError] = []
@@ -137,7 +141,7 @@ validate_taint = Table(
 )
 
 
-def validate_toleration(item: Object, path: str) -> list[FieldError]:
+def validate_toleration(item: v1.DeviceToleration, path: str) -> list[FieldError]:
     errors = validate_label_name(item["key"], f"{path}.key") if item.get("key") else []
     operator = item.get("operator", "")
     value = item.get("value", "")
@@ -155,7 +159,7 @@ def validate_toleration(item: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_tolerations(holder: Object, path: str) -> list[FieldError]:
+def validate_tolerations(holder: _Request | v1.DeviceRequestAllocationResult, path: str) -> list[FieldError]:
     return validate_list(holder, "tolerations", path, None, validate_toleration)
 
 
@@ -169,11 +173,11 @@ validate_taint_selector = Table(
 # --- shared by classes and claims -------------------------------------------------------------------------------
 
 
-def validate_selectors(holder: Object, path: str) -> list[FieldError]:
+def validate_selectors(holder: _Request | v1.DeviceClassSpec, path: str) -> list[FieldError]:
     return validate_list(holder, "selectors", path, _MAX_SELECTORS, _validate_selector)
 
 
-def _validate_selector(selector: Object, path: str) -> list[FieldError]:
+def _validate_selector(selector: v1.DeviceSelector, path: str) -> list[FieldError]:
     if "cel" not in selector:
         return [required(f"{path}.cel")]
     expression = selector["cel"].get("expression", "")
@@ -186,7 +190,7 @@ def _validate_selector(selector: Object, path: str) -> list[FieldError]:
     return [invalid_value(expression_path, expression, problem)] if problem else []
 
 
-def _validate_opaque_config(config: Object, path: str) -> list[FieldError]:
+def _validate_opaque_config(config: _Configuration | v1.DeviceClassConfiguration, path: str) -> list[FieldError]:
     opaque_path = f"{path}.opaque"
     if "opaque" not in config:
         return [required(opaque_path)]
@@ -195,7 +199,7 @@ def _validate_opaque_config(config: Object, path: str) -> list[FieldError]:
     return errors + validate_json_object(opaque.get("parameters"), f"{opaque_path}.parameters")
 
 
-def validate_class(spec: Object, path: str) -> list[FieldError]:
+def validate_class(spec: v1.DeviceClassSpec, path: str) -> list[FieldError]:
     """Validate the spec of a DeviceClass."""
     errors = validate_selectors(spec, path) + validate_list(spec, "config", path, _MAX_CONFIG, _validate_opaque_config)
     name = spec.get("extendedResourceName")
@@ -212,7 +216,7 @@ def _is_extended_resource(name: str) -> bool:
 # --- claims -----------------------------------------------------------------------------------------------------
 
 
-def request_names(devices: Object) -> Names:
+def request_names(devices: v1.DeviceClaim) -> Names:
     known_requests = {}
     for request in devices.get("requests") or ():
         subrequests = request.get("firstAvailable") or ()
@@ -237,21 +241,23 @@ def request_reference(known_requests: Names) -> Rule:
     return check
 
 
-def validate_request_names(holder: Object, path: str, known_requests: Names) -> list[FieldError]:
+def validate_request_names(
+    holder: _Configuration | v1.DeviceConstraint, path: str, known_requests: Names
+) -> list[FieldError]:
     return validate_list(holder, "requests", path, MAX_RESULTS, request_reference(known_requests), str)
 
 
-def validate_claim(spec: Object, path: str) -> list[FieldError]:
+def validate_claim(spec: v1.ResourceClaimSpec, path: str) -> list[FieldError]:
     """Validate the spec of a ResourceClaim."""
     devices = spec.get("devices") or {}
     devices_path = f"{path}.devices"
     known_requests = request_names(devices)
 
-    def validate_constraint(constraint: Object, path: str) -> list[FieldError]:
+    def validate_constraint(constraint: v1.DeviceConstraint, path: str) -> list[FieldError]:
         errors = validate_request_names(constraint, path, known_requests)
         return errors + _validate_constraint_attribute(constraint, path)
 
-    def validate_config(config: Object, path: str) -> list[FieldError]:
+    def validate_config(config: v1.DeviceClaimConfiguration, path: str) -> list[FieldError]:
         return validate_configuration(config, path, known_requests)
 
     errors = validate_list(devices, "requests", devices_path, MAX_RESULTS, _validate_request, _name)
@@ -259,22 +265,22 @@ def validate_claim(spec: Object, path: str) -> list[FieldError]:
     return errors + validate_list(devices, "config", devices_path, _MAX_CONFIG, validate_config)
 
 
-def validate_configuration(config: Object, path: str, known_requests: Names) -> list[FieldError]:
+def validate_configuration(config: _Configuration, path: str, known_requests: Names) -> list[FieldError]:
     return validate_request_names(config, path, known_requests) + _validate_opaque_config(config, path)
 
 
-def _name(item: Object) -> str:
+def _name(item: v1.DeviceRequest | v1.DeviceSubRequest) -> str:
     return str(item.get("name", ""))
 
 
-def _validate_constraint_attribute(constraint: Object, path: str) -> list[FieldError]:
+def _validate_constraint_attribute(constraint: v1.DeviceConstraint, path: str) -> list[FieldError]:
     for name in ("matchAttribute", "distinctAttribute"):
         if name in constraint:
             return _validate_fully_qualified_name(constraint[name], f"{path}.{name}")
     return [required(path, _ONE_ATTRIBUTE)]
 
 
-def _validate_request(request: Object, path: str) -> list[FieldError]:
+def _validate_request(request: v1.DeviceRequest, path: str) -> list[FieldError]:
     errors = validate_dns_label(request.get("name", ""), f"{path}.name")
     exactly = request.get("exactly")
     first_available = request.get("firstAvailable")
@@ -287,11 +293,11 @@ def _validate_request(request: Object, path: str) -> list[FieldError]:
     return errors + validate_list(request, "firstAvailable", path, _MAX_SUBREQUESTS, _validate_subrequest, _name)
 
 
-def _validate_subrequest(request: Object, path: str) -> list[FieldError]:
+def _validate_subrequest(request: v1.DeviceSubRequest, path: str) -> list[FieldError]:
     return validate_dns_label(request.get("name", ""), f"{path}.name") + _validate_device_request(request, path)
 
 
-def _validate_device_request(request: Object, path: str) -> list[FieldError]:
+def _validate_device_request(request: _Request, path: str) -> list[FieldError]:
     """Validate what a request or subrequest asks for: a class, selectors, a count and tolerations."""
     name = request.get("deviceClassName", "")
     field_path = f"{path}.deviceClassName"
@@ -313,7 +319,7 @@ def _validate_device_request(request: Object, path: str) -> list[FieldError]:
     return errors + validate_tolerations(request, path)
 
 
-def default_claim(spec: Object) -> None:
+def default_claim(spec: v1.ResourceClaimSpec) -> None:
     """Set the defaults of a ResourceClaim's spec; each request defaults to exactly one device."""
     for request in (spec.get("devices") or {}).get("requests") or ():
         for device_request in (request.get("exactly"), *(request.get("firstAvailable") or ())):
@@ -324,11 +330,11 @@ def default_claim(spec: Object) -> None:
             default_tolerations(device_request)
 
 
-def default_tolerations(holder: Object) -> None:
+def default_tolerations(holder: _Request) -> None:
     for item in holder.get("tolerations") or ():
         item.setdefault("operator", "Equal")
 
 
-def default_taint(taint: Object) -> None:
+def default_taint(taint: v1.DeviceTaint) -> None:
     if not taint.get("timeAdded"):
         taint["timeAdded"] = meta.now_rfc3339()

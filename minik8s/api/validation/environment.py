@@ -1,11 +1,11 @@
 """Validation of environment variables, and of downward API references in variables and volumes."""
 
 from collections.abc import Iterable
+from typing import Final
 
 from minik8s.api.validation.rules import Field, Table
-from minik8s.apimachinery import names, quantity
+from minik8s.apimachinery import names, quantity, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
-from minik8s.apimachinery.meta import Object
 
 ENV_FIELDS = (
     "metadata.name", "metadata.namespace", "metadata.uid", "spec.nodeName", "spec.serviceAccountName", "status.hostIP",
@@ -29,7 +29,7 @@ _DIVISORS = {
     "ephemeral-storage": (_BYTE_DIVISORS, f"{_ONLY_BYTE_DIVISORS} with the local ephemeral storage resource"),
     "hugepages": (_BYTE_DIVISORS, f"{_ONLY_BYTE_DIVISORS} with the hugepages resource"),
 }
-_VALUE_SOURCES = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")
+_VALUE_SOURCES: Final = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")
 
 
 ENV_VARIABLE = Table(
@@ -38,7 +38,7 @@ ENV_VARIABLE = Table(
 )
 
 
-def _validate_value_from(variable: Object, path: str) -> list[FieldError]:
+def _validate_value_from(variable: v1.EnvVar, path: str) -> list[FieldError]:
     """Validate a variable's ``valueFrom``, which has exactly one source and excludes ``value``."""
     source = variable["valueFrom"]
     present = [kind for kind in _VALUE_SOURCES if kind in source]
@@ -65,7 +65,7 @@ def _validate_value_from(variable: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_field_ref(ref: Object, allowed: Iterable[str], path: str) -> list[FieldError]:
+def validate_field_ref(ref: v1.ObjectFieldSelector, allowed: Iterable[str], path: str) -> list[FieldError]:
     """Validate a ``fieldRef``, which names a field, label or annotation of the pod."""
     version = ref.get("apiVersion", "")
     field = ref.get("fieldPath", "")
@@ -94,7 +94,7 @@ def validate_field_ref(ref: Object, allowed: Iterable[str], path: str) -> list[F
     return [] if field in allowed else [not_supported(f"{path}.fieldPath", field, sorted(allowed))]
 
 
-def validate_resource_field_ref(ref: Object, path: str, *, volume: bool) -> list[FieldError]:
+def validate_resource_field_ref(ref: v1.ResourceFieldSelector, path: str, *, volume: bool) -> list[FieldError]:
     """Validate a ``resourceFieldRef`` to a container's request or limit; in a volume it must name the container."""
     resource = ref.get("resource", "")
     errors: list[FieldError] = []
@@ -128,7 +128,7 @@ _KEY_REF = Table(
 )
 
 
-def validate_env_from(sources: list[Object], path: str) -> list[FieldError]:
+def validate_env_from(sources: list[v1.EnvFromSource], path: str) -> list[FieldError]:
     """Validate a container's ``envFrom``. Each entry names either a ConfigMap or a Secret."""
     errors: list[FieldError] = []
     for i, source in enumerate(sources):

@@ -5,7 +5,7 @@ from math import inf
 
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.rules import Field, Table, struct
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -14,7 +14,6 @@ from minik8s.apimachinery.errors import (
     not_supported,
     required,
 )
-from minik8s.apimachinery.meta import Object
 
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch")
 _SUBJECTS = {"Group": "group", "ServiceAccount": "serviceAccount", "User": "user"}
@@ -26,7 +25,7 @@ _HASH_BITS = 60
 # --- FlowSchema -------------------------------------------------------------------------------------------------
 
 
-def validate_flow_schema(spec: Object, name: str, path: str) -> list[FieldError]:
+def validate_flow_schema(spec: v1.FlowSchemaSpec, name: str, path: str) -> list[FieldError]:
     field_path = f"{path}.matchingPrecedence"
     precedence = spec["matchingPrecedence"]
     errors: list[FieldError] = []
@@ -53,7 +52,7 @@ def validate_flow_schema(spec: Object, name: str, path: str) -> list[FieldError]
     return errors
 
 
-def _validate_rule(rule: Object, path: str) -> list[FieldError]:
+def _validate_rule(rule: v1.PolicyRulesWithSubjects, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if not rule.get("subjects"):
         errors.append(required(f"{path}.subjects", "subjects must contain at least one value"))
@@ -68,7 +67,7 @@ def _validate_rule(rule: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_subject(subject: Object, path: str) -> list[FieldError]:
+def _validate_subject(subject: v1.FlowSubject, path: str) -> list[FieldError]:
     """Validate a rule's subject, which must set only the field that its ``kind`` names."""
     kind = subject.get("kind", "")
     if kind not in _SUBJECTS:
@@ -81,7 +80,7 @@ def _validate_subject(subject: Object, path: str) -> list[FieldError]:
     else:
         errors = [] if details.get("name") else [required(f"{field_path}.name")]
         if kind == "ServiceAccount":
-            errors += _validate_service_account(details, field_path)
+            errors += _validate_service_account(subject["serviceAccount"], field_path)
     # Upstream's order: the account, then the user, then the group.
     for other, name in (("ServiceAccount", "serviceAccount"), ("User", "user"), ("Group", "group")):
         if other != kind and name in subject:
@@ -89,7 +88,7 @@ def _validate_subject(subject: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_service_account(account: Object, path: str) -> list[FieldError]:
+def _validate_service_account(account: v1.ServiceAccountSubject, path: str) -> list[FieldError]:
     name = account.get("name", "")
     namespace = account.get("namespace", "")
     problems = names.dns1123_subdomain(name) if name not in ("", "*") else []
@@ -117,7 +116,7 @@ def _validate_wildcard_list(values: list[str], path: str, plural: str, empty_det
     return []
 
 
-def _validate_resource_rule(rule: Object, path: str) -> list[FieldError]:
+def _validate_resource_rule(rule: v1.ResourcePolicyRule, path: str) -> list[FieldError]:
     errors = _validate_verbs(rule.get("verbs") or [], f"{path}.verbs")
     for field, plural, singular in (("apiGroups", "api groups", "api group"), ("resources", "resources", "resource")):
         empty_detail = f"resource rules must supply at least one {singular}"
@@ -135,7 +134,7 @@ def _validate_resource_rule(rule: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_url_rule(rule: Object, path: str) -> list[FieldError]:
+def _validate_url_rule(rule: v1.NonResourcePolicyRule, path: str) -> list[FieldError]:
     urls = rule.get("nonResourceURLs") or []
     field_path = f"{path}.nonResourceURLs"
     errors = _validate_verbs(rule.get("verbs") or [], f"{path}.verbs")
@@ -166,7 +165,7 @@ def _url_problem(url: str) -> str:
 # --- PriorityLevelConfiguration ---------------------------------------------------------------------------------
 
 
-def validate_priority_level(spec: Object, name: str, path: str) -> list[FieldError]:
+def validate_priority_level(spec: v1.PriorityLevelConfigurationSpec, name: str, path: str) -> list[FieldError]:
     """Validate a priority level's spec. Only the level named ``exempt`` has the type Exempt."""
     kind = spec.get("type", "")
     errors: list[FieldError] = []
@@ -197,7 +196,7 @@ _LENDING = Table(
 )
 
 
-def _validate_limited(limited: Object, path: str) -> list[FieldError]:
+def _validate_limited(limited: v1.LimitedPriorityLevelConfiguration, path: str) -> list[FieldError]:
     errors = _SHARES(limited, path)
     response = limited.get("limitResponse") or {}
     limit_response_path = f"{path}.limitResponse"
@@ -216,7 +215,7 @@ def _validate_limited(limited: Object, path: str) -> list[FieldError]:
     return errors + _LENDING(limited, path)
 
 
-def _validate_queuing(queuing: Object, path: str) -> list[FieldError]:
+def _validate_queuing(queuing: v1.QueuingConfiguration, path: str) -> list[FieldError]:
     """Validate the shuffle sharding parameters. Dealing a hand must not need more bits than the hash has."""
     queues = queuing.get("queues", 0)
     hand_size = queuing.get("handSize", 0)
@@ -243,7 +242,7 @@ def _validate_queuing(queuing: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_flow_status(obj: Object) -> list[FieldError]:
+def validate_flow_status(obj: v1.FlowSchema | v1.PriorityLevelConfiguration) -> list[FieldError]:
     """Validate that the conditions of a FlowSchema or PriorityLevelConfiguration have unique, non-empty types."""
     kinds = [c.get("type", "") for c in (obj.get("status") or {}).get("conditions") or ()]
     errors: list[FieldError] = []

@@ -3,11 +3,12 @@
 """
 
 import re
+from typing import Final
 
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.pod_rules import validate_template
 from minik8s.api.validation.rules import Field, Items, Table, validate_non_negative
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     OMITTED,
     FieldError,
@@ -19,9 +20,8 @@ from minik8s.apimachinery.errors import (
     too_long,
     too_many,
 )
-from minik8s.apimachinery.meta import Object
 
-_NON_NEGATIVE_FIELDS = (
+_NON_NEGATIVE_FIELDS: Final = (
     "parallelism", "completions", "activeDeadlineSeconds", "backoffLimit", "ttlSecondsAfterFinished",
     "backoffLimitPerIndex", "maxFailedIndexes",
 )  # fmt: skip
@@ -44,7 +44,7 @@ _INTEGER = re.compile(r"[+-]?\d{1,19}", re.ASCII)
 _PATH = re.compile(r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+")
 
 
-def job_spec_warnings(spec: Object, path: str) -> list[str]:
+def job_spec_warnings(spec: v1.JobSpec, path: str) -> list[str]:
     """Warn of an indexed Job whose completed indexes may not fit into its status."""
     is_many = spec.get("completions", 0) > _MANY_COMPLETIONS and spec.get("parallelism", 0) > _MAX_PARALLELISM_WITH_MANY
     if not is_many or spec.get("completionMode") != "Indexed":
@@ -55,7 +55,7 @@ def job_spec_warnings(spec: Object, path: str) -> list[str]:
     ]
 
 
-def validate_job_spec(spec: Object, path: str) -> list[FieldError]:
+def validate_job_spec(spec: v1.JobSpec, path: str) -> list[FieldError]:
     """Validate the spec of a Job, or of a CronJob's template. The caller validates the selector."""
     errors = validate_non_negative(spec, path, *_NON_NEGATIVE_FIELDS)
     if "maxFailedIndexes" in spec and "backoffLimitPerIndex" not in spec:
@@ -91,7 +91,7 @@ _REPLACE_ANY = Table(Field("podReplacementPolicy", choices=("Failed", "Terminati
 _REPLACE_ONLY_FAILED = Table(Field("podReplacementPolicy", choices=("Failed",)))
 
 
-def _validate_restart_policy(spec: Object, template: Object, path: str) -> list[FieldError]:
+def _validate_restart_policy(spec: v1.JobSpec, template: v1.PodTemplateSpec, path: str) -> list[FieldError]:
     policy = (template.get("spec") or {}).get("restartPolicy", "")
     if policy in ("", "Always"):
         return [required(path, 'valid values: "OnFailure", "Never"')]
@@ -117,7 +117,7 @@ def validate_domain_prefixed_path(value: str, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_indexed_job(spec: Object, path: str) -> list[FieldError]:
+def _validate_indexed_job(spec: v1.JobSpec, path: str) -> list[FieldError]:
     """Validate the bounds on an indexed Job's completions, parallelism and failed indexes."""
     completions = spec.get("completions")
     parallelism = spec.get("parallelism")
@@ -157,7 +157,7 @@ def _valid_values(values: tuple[str, ...]) -> str:
     return "valid values: [" + " ".join(map(quote, values)) + "]"
 
 
-def _validate_failure_policy(spec: Object, pod: Object, path: str) -> list[FieldError]:
+def _validate_failure_policy(spec: v1.JobSpec, pod: v1.PodSpec, path: str) -> list[FieldError]:
     """Validate a ``podFailurePolicy``. Each rule matches either exit codes or pod conditions."""
     rules = spec["podFailurePolicy"].get("rules") or []
     errors = [too_many(f"{path}.rules", len(rules), _MAX_RULES)] if len(rules) > _MAX_RULES else []
@@ -198,7 +198,9 @@ _PATTERNS = Items("onPodConditions", rule=_PATTERN)
 _OPERATOR = Table(Field("operator", need=_valid_values(_OPERATORS), choices=_OPERATORS))
 
 
-def _validate_exit_codes(requirement: Object, container_names: set[str | None], path: str) -> list[FieldError]:
+def _validate_exit_codes(
+    requirement: v1.PodFailurePolicyOnExitCodesRequirement, container_names: set[str | None], path: str
+) -> list[FieldError]:
     """Validate an ``onExitCodes`` requirement, whose values must be distinct and sorted."""
     operator = requirement.get("operator", "")
     values = requirement.get("values") or []
@@ -224,7 +226,7 @@ def _validate_exit_codes(requirement: Object, container_names: set[str | None], 
 # --- successPolicy ----------------------------------------------------------------------------------------------
 
 
-def _validate_success_policy(spec: Object, mode: str, path: str) -> list[FieldError]:
+def _validate_success_policy(spec: v1.JobSpec, mode: str, path: str) -> list[FieldError]:
     policy = spec["successPolicy"]
     completions = spec.get("completions")
     if mode != "Indexed":
@@ -242,7 +244,7 @@ def _validate_success_policy(spec: Object, mode: str, path: str) -> list[FieldEr
     return errors
 
 
-def _validate_success_rule(rule: Object, completions: int, path: str) -> list[FieldError]:
+def _validate_success_rule(rule: v1.SuccessPolicyRule, completions: int, path: str) -> list[FieldError]:
     """Validate one rule of a ``successPolicy``, whose count must be reachable with its indexes."""
     count = rule.get("succeededCount")
     indexes = rule.get("succeededIndexes")

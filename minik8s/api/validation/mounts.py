@@ -1,6 +1,7 @@
 """Validation of a container's ``volumeMounts`` and ``volumeDevices``."""
 
 from minik8s.api.validation.volumes import has_backsteps, validate_local_path
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import (
     FieldError,
     forbidden_field,
@@ -9,15 +10,14 @@ from minik8s.apimachinery.errors import (
     not_supported,
     required,
 )
-from minik8s.apimachinery.meta import Object
 
-Volumes = dict[str, Object]
+Volumes = dict[str, v1.Volume]
 
 _PROPAGATION = ("Bidirectional", "HostToContainer", "None")
 _RECURSIVE = ("Disabled", "Enabled", "IfPossible")
 
 
-def validate_mounts(container: Object, volumes: Volumes, path: str) -> list[FieldError]:
+def validate_mounts(container: v1.Container, volumes: Volumes, path: str) -> list[FieldError]:
     """Validate a container's volume mounts. As upstream, some error paths omit the index."""
     devices = {d.get("name", ""): d.get("devicePath", "") for d in container.get("volumeDevices") or ()}
     device_paths = set(devices.values())
@@ -47,7 +47,7 @@ def validate_mounts(container: Object, volumes: Volumes, path: str) -> list[Fiel
     return errors
 
 
-def _validate_sub_paths(mount: Object, list_path: str, item_path: str) -> list[FieldError]:
+def _validate_sub_paths(mount: v1.VolumeMount, list_path: str, item_path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if mount.get("subPath"):
         errors += validate_local_path(mount["subPath"], f"{list_path}.subPath")
@@ -59,7 +59,7 @@ def _validate_sub_paths(mount: Object, list_path: str, item_path: str) -> list[F
     return errors
 
 
-def _validate_propagation(mount: Object, container: Object, path: str) -> list[FieldError]:
+def _validate_propagation(mount: v1.VolumeMount, container: v1.Container, path: str) -> list[FieldError]:
     propagation = mount.get("mountPropagation")
     if propagation is None:
         return []
@@ -71,7 +71,7 @@ def _validate_propagation(mount: Object, container: Object, path: str) -> list[F
     return []
 
 
-def _validate_recursive_read_only(mount: Object, path: str) -> list[FieldError]:
+def _validate_recursive_read_only(mount: v1.VolumeMount, path: str) -> list[FieldError]:
     mode = mount.get("recursiveReadOnly")
     if mode in (None, "Disabled"):
         return []
@@ -86,7 +86,7 @@ def _validate_recursive_read_only(mount: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_devices(container: Object, volumes: Volumes, path: str) -> list[FieldError]:
+def validate_devices(container: v1.Container, volumes: Volumes, path: str) -> list[FieldError]:
     """Validate a container's raw block devices, which must be claims that it does not also mount."""
     mounts = {m.get("name", ""): m.get("mountPath", "") for m in container.get("volumeMounts") or ()}
     mount_paths = set(mounts.values())

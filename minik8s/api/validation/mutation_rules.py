@@ -4,9 +4,8 @@
 
 from minik8s.api.validation.admission_rules import MATCH_RESOURCES, POLICY, validate_param_ref
 from minik8s.api.validation.rules import Field, Items, Rule, Table
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
-from minik8s.apimachinery.meta import Object
 
 #: DELETE is excluded: there is no object to mutate.
 _OPERATIONS = ("*", "CONNECT", "CREATE", "UPDATE")
@@ -19,7 +18,9 @@ def _operations_rule(field: str) -> Rule:
     ``field``; a DELETE has no object to mutate. As upstream, the error path omits the index of the resource rule.
     """
 
-    def rule(spec: Object, path: str) -> list[FieldError]:
+    def rule(
+        spec: v1.MutatingAdmissionPolicySpec | v1.MutatingAdmissionPolicyBindingSpec, path: str
+    ) -> list[FieldError]:
         operations_path = f"{path}.{field}.resourceRules.operations"
         errors: list[FieldError] = []
         for resource_rule in (spec.get(field) or {}).get("resourceRules") or ():
@@ -31,7 +32,7 @@ def _operations_rule(field: str) -> Rule:
     return rule
 
 
-def _validate_patch(mutation: Object, path: str) -> list[FieldError]:
+def _validate_patch(mutation: v1.Mutation, path: str) -> list[FieldError]:
     kind = mutation.get("patchType", "")
     if not kind:
         return [required(f"{path}.patchType")]
@@ -39,11 +40,12 @@ def _validate_patch(mutation: Object, path: str) -> list[FieldError]:
         return [not_supported(f"{path}.patchType", kind, tuple(_PATCH_FIELDS))]
     field = _PATCH_FIELDS[kind]
     errors: list[FieldError] = []
-    if mutation.get(field) is None:
+    patch = mutation.get(field)
+    if patch is None:
         errors.append(required(f"{path}.{field}", f"must be specified when patchType is {kind}"))
-    elif not mutation[field].get("expression", "").strip():
+    elif not patch.get("expression", "").strip():
         errors.append(required(f"{path}.{field}.expression"))
-    other_field = next(name for name in _PATCH_FIELDS.values() if name != field)
+    other_field = _PATCH_FIELDS["JSONPatch" if kind == "ApplyConfiguration" else "ApplyConfiguration"]
     if mutation.get(other_field) is not None:
         detail = f"must not be specified when patchType is {kind}"
         errors.append(invalid_value(f"{path}.{other_field}", f"{{{other_field}}}", detail))

@@ -1,12 +1,9 @@
 """Validation of ``metadata``, common to all kinds. Upstream: ``apimachinery/pkg/api/validation/objectmeta.go``."""
 
 from collections.abc import Callable
-from typing import Any
 
-from minik8s.apimachinery import names
+from minik8s.apimachinery import meta, names, v1
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, quote, required, too_long
-
-Metadata = dict[str, Any]
 
 IMMUTABLE = "field is immutable"
 NON_NEGATIVE = "must be greater than or equal to 0"
@@ -23,7 +20,9 @@ NAME_DESCRIPTION = "The object's name, unique for its kind within a namespace."
 CREATED_DESCRIPTION = "When the server created the object."
 
 
-def validate(metadata: Metadata, namespaced: bool, validate_name: Callable[[str, bool], list[str]]) -> list[FieldError]:
+def validate(
+    metadata: v1.ObjectMeta, namespaced: bool, validate_name: Callable[[str, bool], list[str]]
+) -> list[FieldError]:
     """Validate the metadata of a new object."""
     errors: list[FieldError] = []
     generate_name = metadata.get("generateName")
@@ -58,7 +57,7 @@ def _path_segment_prefix(prefix: str) -> list[str]:
     return [] if prefix in (".", "..") else names.path_segment_name(prefix)
 
 
-def validate_finalizer_domains(metadata: Metadata) -> list[FieldError]:
+def validate_finalizer_domains(metadata: v1.ObjectMeta) -> list[FieldError]:
     """Reject finalizers that are neither standard nor domain-qualified. Applies to the groups in
     ``FINALIZERS_HAVE_DOMAINS``.
     """
@@ -70,7 +69,7 @@ def validate_finalizer_domains(metadata: Metadata) -> list[FieldError]:
     ]
 
 
-def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
+def validate_update(new: v1.ObjectMeta, old: v1.ObjectMeta) -> list[FieldError]:
     """Validate the metadata of an object that replaces ``old``."""
     errors: list[FieldError] = []
     if old.get("deletionTimestamp"):
@@ -97,15 +96,11 @@ def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
     return errors + _validate_common_fields(new)
 
 
-def carry_over(new: Metadata, old: Metadata) -> None:
+def carry_over(new: v1.ObjectMeta, old: v1.ObjectMeta) -> None:
     """Copy the server-managed metadata fields from the stored object. As upstream, a deletion timestamp that the client
     adds, or a grace period that it changes, is left for validation to refuse.
     """
-    for field in ("creationTimestamp", "generation"):
-        if field in old:
-            new[field] = old[field]
-        else:
-            new.pop(field, None)
+    meta.copy_fields(new, old, "creationTimestamp", "generation")
     if "deletionTimestamp" in old:
         new["deletionTimestamp"] = old["deletionTimestamp"]
     if "deletionGracePeriodSeconds" in old:
@@ -116,24 +111,24 @@ def carry_over(new: Metadata, old: Metadata) -> None:
     new.pop("selfLink", None)
 
 
-def keep_for_status(new: Metadata, old: Metadata, *, reset_uid: bool = False) -> None:
+def keep_for_status(new: v1.ObjectMeta, old: v1.ObjectMeta, *, reset_uid: bool = False) -> None:
     """Reset all metadata except ``managedFields``, ``resourceVersion``, ``uid`` and ``generateName`` to the stored
     values, for status updates. Validation then refuses a patch that names another UID. ``reset_uid`` also resets the
     last two.
     """
-    from_client: dict[str, Any] = {key: new[key] for key in ("managedFields", "resourceVersion", "uid") if key in new}
-    stored = {field: value for field, value in old.items() if field != "managedFields"}
+    from_client = meta.pick(new, "managedFields", "resourceVersion", "uid")
+    stored = meta.omit(old, "managedFields")
     if reset_uid:
         from_client.pop("uid", None)
     elif "generateName" in new:
         from_client["generateName"] = new["generateName"]
     else:
         stored.pop("generateName", None)
-    new.clear()
+    meta.untyped(new).clear()
     new.update(stored | from_client)
 
 
-def _validate_common_fields(metadata: Metadata) -> list[FieldError]:
+def _validate_common_fields(metadata: v1.ObjectMeta) -> list[FieldError]:
     """Apply the metadata checks common to creates and updates."""
     errors: list[FieldError] = []
     if labels := metadata.get("labels"):
@@ -166,7 +161,7 @@ def validate_annotations(annotations: dict[str, str], path: str) -> list[FieldEr
     return errors
 
 
-def _validate_owner_references(owners: list[dict[str, Any]]) -> list[FieldError]:
+def _validate_owner_references(owners: list[v1.OwnerReference]) -> list[FieldError]:
     """Validate the owner references, of which at most one may be the controller."""
     errors: list[FieldError] = []
     path = "metadata.ownerReferences"

@@ -4,8 +4,8 @@ import re
 
 from minik8s.api.validation.security import containers_with_path
 from minik8s.api.validation.volumes import validate_local_path
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, quote
-from minik8s.apimachinery.meta import Object
 
 Annotations = dict[str, str]
 
@@ -19,7 +19,7 @@ _COST = re.compile(r"0|[1-9][0-9]{0,9}|-[0-9]{1,99}")
 _INT32 = range(-(2**31), 2**31)
 
 
-def validate_annotations(annotations: Annotations, spec: Object, path: str) -> list[FieldError]:
+def validate_annotations(annotations: Annotations, spec: v1.PodSpec, path: str) -> list[FieldError]:
     """Validate the well-known annotations of a pod or template."""
     errors: list[FieldError] = []
     well_known = {key: value for key, value in annotations.items() if key.startswith(_PREFIXES)}
@@ -50,7 +50,7 @@ def _validate_seccomp(profile: str, path: str) -> list[FieldError]:
     return [invalid_value(path, profile, "must be a valid seccomp profile")]
 
 
-def _validate_apparmor(key: str, profile: str, containers: set[str | None], path: str) -> list[FieldError]:
+def _validate_apparmor(key: str, profile: str, containers: set[str], path: str) -> list[FieldError]:
     name = key.removeprefix(_APPARMOR_PREFIX)
     errors: list[FieldError] = []
     if name not in containers:
@@ -75,7 +75,7 @@ def validate_annotations_update(new: Annotations, old: Annotations, path: str) -
 # --- annotations and fields -------------------------------------------------------------------------------------
 
 
-def validate_profile_annotations(annotations: Annotations, spec: Object, path: str) -> list[FieldError]:
+def validate_profile_annotations(annotations: Annotations, spec: v1.PodSpec, path: str) -> list[FieldError]:
     """Validate that seccomp and AppArmor profiles given both as an annotation and as a field agree."""
     if not any(key.startswith((_SECCOMP_POD, _SECCOMP_PREFIX, _APPARMOR_PREFIX)) for key in annotations):
         return []
@@ -103,7 +103,7 @@ _PROFILE_FIELDS = {"seccomp": "seccompProfile", "apparmor": "appArmorProfile"}
 
 
 def _validate_profile_match(
-    annotation: str | None, profile: Object | None, feature: str, path: str
+    annotation: str | None, profile: v1.SeccompProfile | v1.AppArmorProfile | None, feature: str, path: str
 ) -> list[FieldError]:
     """Validate that an annotation and a field name the same profile. ``feature`` is seccomp or apparmor."""
     if annotation is None or profile is None:

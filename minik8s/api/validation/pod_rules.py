@@ -1,6 +1,7 @@
 """Validation of pod specs and templates; ``pod_update`` validates updates. Upstream: ``ValidatePodSpec``."""
 
 import re
+from typing import Final
 
 from minik8s.api.validation import objectmeta
 from minik8s.api.validation.address_rules import validate_ip
@@ -20,7 +21,7 @@ from minik8s.api.validation.security import (
     validate_pod_security,
 )
 from minik8s.api.validation.volumes import validate_volumes
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -30,7 +31,6 @@ from minik8s.apimachinery.errors import (
     required,
     too_long,
 )
-from minik8s.apimachinery.meta import Object
 
 _PREEMPTION = ("PreemptLowerPriority", "Never")
 _MAX_INT32 = 0x7FFFFFFF
@@ -40,7 +40,7 @@ _MAX_NAMESERVERS = 3
 _MAX_SEARCHES = 32
 
 
-def validate_template(template: Object, path: str) -> list[FieldError]:
+def validate_template(template: v1.PodTemplateSpec, path: str) -> list[FieldError]:
     """Validate a ``PodTemplateSpec``."""
     metadata = template.get("metadata") or {}
     spec = template.get("spec") or {}
@@ -53,7 +53,7 @@ def validate_template(template: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_template_metadata(template: Object, path: str) -> list[FieldError]:
+def validate_template_metadata(template: v1.PodTemplateSpec, path: str) -> list[FieldError]:
     """Validate a template's labels and annotations. As upstream, the error paths omit ``metadata``."""
     metadata = template.get("metadata") or {}
     annotations = metadata.get("annotations") or {}
@@ -62,7 +62,7 @@ def validate_template_metadata(template: Object, path: str) -> list[FieldError]:
     return errors + validate_annotations(annotations, template.get("spec") or {}, f"{path}.annotations")
 
 
-def validate_pod(pod: Object) -> list[FieldError]:
+def validate_pod(pod: v1.Pod) -> list[FieldError]:
     """Validate a pod on create and update, including checks that templates are exempt from."""
     metadata = pod["metadata"]
     spec = pod["spec"]
@@ -84,7 +84,7 @@ def validate_pod(pod: Object) -> list[FieldError]:
     return errors
 
 
-def validate_new_pod(pod: Object) -> list[FieldError]:
+def validate_new_pod(pod: v1.Pod) -> list[FieldError]:
     """Validate what is checked only when a pod is created: it has no ephemeral containers, it does not have both
     ``nodeName`` and scheduling gates, a mirror pod has no resource claims, and its security profile annotations agree
     with its fields.
@@ -109,7 +109,7 @@ _READINESS_GATES = Items("readinessGates", rule=Table(Field("conditionType", for
 
 
 def validate_pod_spec(
-    spec: Object, path: str = "spec", pod_name: str = "", *, is_pod: bool = False
+    spec: v1.PodSpec, path: str = "spec", pod_name: str = "", *, is_pod: bool = False
 ) -> list[FieldError]:
     """Validate a pod spec. ``is_pod`` is false for a template, which may leave host ports unset."""
     volumes, errors = validate_volumes(spec.get("volumes") or [], f"{path}.volumes", pod_name)
@@ -140,7 +140,7 @@ def validate_pod_spec(
     return errors + _INDEPENDENT_FIELDS(spec, path)
 
 
-def _validate_hostname_override(name: str, spec: Object, path: str) -> list[FieldError]:
+def _validate_hostname_override(name: str, spec: v1.PodSpec, path: str) -> list[FieldError]:
     """Validate ``hostnameOverride``, and reject the other settings that conflict with it."""
     errors = [
         forbidden_field(path, f"may not be specified when {field} is true")
@@ -158,11 +158,11 @@ def _validate_preemption(policy: str, path: str) -> list[FieldError]:
     return [] if policy in _PREEMPTION else [not_supported(path, policy, _PREEMPTION)]
 
 
-def _validate_resource_claims(claims: list[Object], path: str) -> list[FieldError]:
+def _validate_resource_claims(claims: list[v1.PodResourceClaim], path: str) -> list[FieldError]:
     """Validate a pod's ``resourceClaims``. Each names either a claim or a template."""
     errors: list[FieldError] = []
     seen: set[str] = set()
-    sources = ("resourceClaimName", "resourceClaimTemplateName")
+    sources: Final = ("resourceClaimName", "resourceClaimTemplateName")
     for i, claim in enumerate(claims):
         item_path = f"{path}[{i}]"
         name = claim.get("name", "")
@@ -186,7 +186,7 @@ def _validate_resource_claims(claims: list[Object], path: str) -> list[FieldErro
     return errors
 
 
-def _validate_host_network(spec: Object, path: str, is_pod: bool) -> list[FieldError]:
+def _validate_host_network(spec: v1.PodSpec, path: str, is_pod: bool) -> list[FieldError]:
     """Validate that a host-network pod's ``hostPort`` equals its ``containerPort``; a template may leave it unset."""
     if not spec.get("hostNetwork"):
         return []
@@ -201,7 +201,7 @@ def _validate_host_network(spec: Object, path: str, is_pod: bool) -> list[FieldE
     return errors
 
 
-def _validate_dns_config(spec: Object, path: str) -> list[FieldError]:
+def _validate_dns_config(spec: v1.PodSpec, path: str) -> list[FieldError]:
     config = spec.get("dnsConfig")
     if spec.get("dnsPolicy") == "None":
         if config is None:
@@ -243,7 +243,7 @@ def _validate_search_domain(domain: str, path: str) -> list[FieldError]:
     return [invalid_value(path, domain, problem.replace("'-' or", "'_', '-' or")) for problem in problems]
 
 
-def _validate_scheduling_gates(gates: list[Object], path: str) -> list[FieldError]:
+def _validate_scheduling_gates(gates: list[v1.PodSchedulingGate], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for i, gate in enumerate(gates):

@@ -1,18 +1,22 @@
 """Validation of container probes and lifecycle hooks."""
 
+from typing import Final
+
 from minik8s.api.validation.objectmeta import NON_NEGATIVE
 from minik8s.api.validation.rules import Field, Table
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
-from minik8s.apimachinery.meta import Object
 
-_PROBE_HANDLERS = ("exec", "httpGet", "tcpSocket", "grpc")
-_HOOK_HANDLERS = ("exec", "httpGet", "tcpSocket", "sleep")
-_NUMBERS = ("initialDelaySeconds", "timeoutSeconds", "periodSeconds", "successThreshold", "failureThreshold")
-PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
+_PROBE_HANDLERS: Final = ("exec", "httpGet", "tcpSocket", "grpc")
+_HOOK_HANDLERS: Final = ("exec", "httpGet", "tcpSocket", "sleep")
+_NUMBERS: Final = ("initialDelaySeconds", "timeoutSeconds", "periodSeconds", "successThreshold", "failureThreshold")
+PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
-def validate_probes(container: Object, path: str) -> list[FieldError]:
+type _Handler = v1.Probe | v1.LifecycleHandler
+
+
+def validate_probes(container: v1.Container, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for kind in PROBES:
         probe = container.get(kind)
@@ -36,7 +40,7 @@ def validate_probes(container: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_lifecycle(container: Object, grace_period: int | None, path: str) -> list[FieldError]:
+def validate_lifecycle(container: v1.Container, grace_period: int | None, path: str) -> list[FieldError]:
     lifecycle = container.get("lifecycle") or {}
     errors: list[FieldError] = []
     for hook in ("postStart", "preStop"):
@@ -45,30 +49,33 @@ def validate_lifecycle(container: Object, grace_period: int | None, path: str) -
     return errors
 
 
-def _validate_handler(handler: Object, kinds: tuple[str, ...], path: str, grace_period: int | None) -> list[FieldError]:
-    present = [kind for kind in kinds if kind in handler]
+def _validate_handler(
+    handler: _Handler, fields: tuple[str, ...], path: str, grace_period: int | None
+) -> list[FieldError]:
+    present = [kind for kind in fields if kind in handler]
     if not present:
         return [required(path, "must specify a handler type")]
     first, *extra = present
-    errors = _validate_action(first, handler[first], f"{path}.{first}", grace_period)
+    errors = _validate_action(first, handler, f"{path}.{first}", grace_period)
     return errors + [forbidden_field(f"{path}.{kind}", "may not specify more than 1 handler type") for kind in extra]
 
 
-def _validate_action(kind: str, action: Object, path: str, grace_period: int | None) -> list[FieldError]:
+def _validate_action(kind: str, handler: _Handler, path: str, grace_period: int | None) -> list[FieldError]:
     if kind == "exec":
-        return [] if action.get("command") else [required(f"{path}.command")]
+        return [] if handler["exec"].get("command") else [required(f"{path}.command")]
     if kind == "httpGet":
-        return _HTTP_GET(action, path)
+        return _HTTP_GET(handler["httpGet"], path)
     if kind in ("tcpSocket", "grpc"):
+        action = handler["tcpSocket"] if kind == "tcpSocket" else handler.get("grpc") or {}
         return validate_port_or_name(action.get("port", 0), f"{path}.port")
-    seconds = action.get("seconds", 0)
+    seconds = (handler.get("sleep") or {}).get("seconds", 0)
     if grace_period is not None and not 0 <= seconds <= grace_period:
         detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_period})"
         return [invalid_value(path, seconds, detail)]
     return []
 
 
-def _validate_headers(headers: list[Object], path: str) -> list[FieldError]:
+def _validate_headers(headers: list[v1.HTTPHeader], path: str) -> list[FieldError]:
     """Validate HTTP header names. As upstream, errors name the list rather than the entry."""
     errors: list[FieldError] = []
     for header in headers:

@@ -1,10 +1,11 @@
 """Validation of PersistentVolumeClaim specs, including those in templates."""
 
+from typing import cast
+
 from minik8s.api.validation.objectmeta import validate_annotations, validate_labels
 from minik8s.api.validation.rules import Field, Table
-from minik8s.apimachinery import names, quantity
+from minik8s.apimachinery import meta, names, quantity, v1
 from minik8s.apimachinery.errors import FieldError, Literal, forbidden_field, invalid_value, not_supported, required
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
 
 _ACCESS_MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
@@ -20,17 +21,17 @@ def validate_access_modes(modes: list[str] | None, path: str) -> list[FieldError
     return errors
 
 
-def validate_claim_template(template: Object, path: str) -> list[FieldError]:
+def validate_claim_template(template: v1.PersistentVolumeClaimTemplate, path: str) -> list[FieldError]:
     """Validate an ephemeral volume's claim template, whose metadata may have only labels and annotations."""
     metadata = template.get("metadata") or {}
     errors = validate_annotations(metadata.get("annotations") or {}, f"{path}.metadata.annotations")
     errors += validate_labels(metadata.get("labels") or {}, f"{path}.metadata.labels")
-    others = [field for field in metadata if field not in ("annotations", "labels") and metadata[field] is not None]
+    others = [field for field, value in meta.omit(metadata, "annotations", "labels").items() if value is not None]
     errors += [forbidden_field(f"{path}.metadata.{field}", "cannot be set") for field in others]
     return errors + validate_claim_spec(template.get("spec") or {}, f"{path}.spec")
 
 
-def validate_claim_spec(spec: Object, path: str) -> list[FieldError]:
+def validate_claim_spec(spec: v1.PersistentVolumeClaimSpec, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if not spec.get("accessModes"):
         errors.append(required(f"{path}.accessModes", "at least 1 access mode is required"))
@@ -55,7 +56,7 @@ _ATTRIBUTES_CLASS = Table(
 )
 
 
-def _validate_api_group(source: Object, path: str) -> list[FieldError]:
+def _validate_api_group(source: v1.TypedLocalObjectReference | v1.TypedObjectReference, path: str) -> list[FieldError]:
     kind = source.get("kind", "")
     if source.get("apiGroup") or kind == "PersistentVolumeClaim":
         return []
@@ -73,7 +74,12 @@ _DATA_SOURCE = Table(
 _SOURCES = Table(Field("dataSource", rule=_DATA_SOURCE), Field("dataSourceRef", rule=_DATA_SOURCE))
 
 
-def normalize_data_sources(spec: Object) -> None:
+def as_reference(source: v1.TypedLocalObjectReference) -> v1.TypedObjectReference:
+    """Return a ``dataSource`` as a ``dataSourceRef``, which has the same fields and an optional namespace."""
+    return cast(v1.TypedObjectReference, source.copy())
+
+
+def normalize_data_sources(spec: v1.PersistentVolumeClaimSpec) -> None:
     """If only one of a claim's ``dataSource`` and ``dataSourceRef`` is set, copy it to the other, in place (KEP-1495).
 
     A lone ``dataSource`` that names neither a PersistentVolumeClaim nor a VolumeSnapshot is dropped instead. A
@@ -83,14 +89,14 @@ def normalize_data_sources(spec: Object) -> None:
     reference = spec.get("dataSourceRef")
     if source is not None and reference is None:
         if (source.get("apiGroup") or "", source.get("kind")) in _LEGACY_SOURCES:
-            spec["dataSourceRef"] = dict(source)
+            spec["dataSourceRef"] = as_reference(source)
         else:
             del spec["dataSource"]
     elif source is None and reference is not None and not reference.get("namespace"):
-        spec["dataSource"] = {k: v for k, v in reference.items() if k != "namespace"}
+        spec["dataSource"] = meta.omit(reference, "namespace")
 
 
-def _validate_sources_agree(spec: Object, path: str) -> list[FieldError]:
+def _validate_sources_agree(spec: v1.PersistentVolumeClaimSpec, path: str) -> list[FieldError]:
     """Validate that ``dataSource`` and ``dataSourceRef`` agree if both are set."""
     source = spec.get("dataSource")
     reference = spec.get("dataSourceRef")

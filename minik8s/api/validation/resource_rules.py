@@ -5,7 +5,7 @@ from dataclasses import replace
 from minik8s.api import podresources
 from minik8s.api.resourcequota import is_extended, is_native
 from minik8s.api.validation.objectmeta import NON_NEGATIVE
-from minik8s.apimachinery import names, quantity
+from minik8s.apimachinery import names, quantity, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -15,7 +15,6 @@ from minik8s.apimachinery.errors import (
     not_supported,
     required,
 )
-from minik8s.apimachinery.meta import Object
 
 _COMPUTE = ("cpu", "memory", "ephemeral-storage")
 _COUNTED = (
@@ -82,7 +81,9 @@ def validate_amount(name: str, amount: str, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_resources(resources: Object, path: str, claims: frozenset[str] = frozenset()) -> list[FieldError]:
+def validate_resources(
+    resources: v1.ResourceRequirements, path: str, claims: frozenset[str] = frozenset()
+) -> list[FieldError]:
     """Validate requests and limits: no request above its limit, and both equal for resources that cannot be
     overcommitted.
     """
@@ -114,7 +115,7 @@ def validate_resources(resources: Object, path: str, claims: frozenset[str] = fr
     return errors
 
 
-def validate_pod_resources(spec: Object, path: str) -> list[FieldError]:
+def validate_pod_resources(spec: v1.PodSpec, path: str) -> list[FieldError]:
     """Validate a pod's own ``spec.resources``: only CPU, memory and huge pages are allowed, and the amounts must be at
     least what its containers need.
     """
@@ -163,7 +164,7 @@ def _validate_huge_pages(name: str, amount: str, path: str) -> list[FieldError]:
     return [invalid_value(path, amount, f"{amount} is not positive integer multiple of {name}")]
 
 
-def _validate_claims(claims: list[Object], declared: frozenset[str], path: str) -> list[FieldError]:
+def _validate_claims(claims: list[v1.ContainerResourceClaim], declared: frozenset[str], path: str) -> list[FieldError]:
     """Validate that a container's resource claims are among those that its pod declares."""
     errors: list[FieldError] = []
     seen: set[str] = set()

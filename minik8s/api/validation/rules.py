@@ -26,7 +26,7 @@ from minik8s.apimachinery.errors import (
     render_value,
     required,
 )
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.util.formats import jsonvalue
 from minik8s.util.preemption import checkpoint
 
@@ -70,7 +70,7 @@ class Items(NamedTuple):
     unique: bool | str = False
     """True forbids duplicate items; a field name forbids two items with the same value in that field."""
 
-    def __call__(self, holder: Object, path: str) -> list[FieldError]:
+    def __call__(self, holder: ReadOnlyObject, path: str) -> list[FieldError]:
         name, need, choices, form, rule, unique = self
         items = holder.get(name)
         if not items:
@@ -105,7 +105,7 @@ class Table:
         # Unpacked in advance: most fields are absent, and then cost only one lookup.
         self._steps = tuple(map(_step, entries))
 
-    def __call__(self, holder: Object, path: str = "") -> list[FieldError]:
+    def __call__(self, holder: ReadOnlyObject, path: str = "") -> list[FieldError]:
         errors: list[FieldError] = []
         for entry, is_field, name, unset, needed in self._steps:
             value = holder.get(name, unset)
@@ -140,7 +140,7 @@ def _step(entry: Field | Items | Rule) -> tuple[Any, bool, str, Any, bool]:
     return entry, False, "", None, True
 
 
-def unchanged(new: Object, old: Object, path: str, *fields: str) -> list[FieldError]:
+def unchanged(new: ReadOnlyObject, old: ReadOnlyObject, path: str, *fields: str) -> list[FieldError]:
     """Return a "field is immutable" error for each of ``fields`` that differs between ``new`` and ``old``."""
     return [
         invalid_value(_child_path(path, field), new.get(field), IMMUTABLE)
@@ -149,7 +149,7 @@ def unchanged(new: Object, old: Object, path: str, *fields: str) -> list[FieldEr
     ]
 
 
-def struct(holder: Object, **fields: Any) -> Literal:
+def struct(holder: ReadOnlyObject, **fields: Any) -> Literal:
     """Format an object for an error message as upstream prints the Go struct. Each keyword names a field to show,
     capitalised, and gives the zero value to show if ``holder`` lacks it.
     """
@@ -165,7 +165,7 @@ def _missing(path: str, name: str, need: bool | str) -> FieldError:
     return required(_child_path(path, name), need if isinstance(need, str) else "")
 
 
-def validate_non_negative(spec: Object, path: str, *fields: str) -> list[FieldError]:
+def validate_non_negative(spec: ReadOnlyObject, path: str, *fields: str) -> list[FieldError]:
     return [
         invalid_value(f"{path}.{field}", spec[field], NON_NEGATIVE) for field in fields if (spec.get(field) or 0) < 0
     ]

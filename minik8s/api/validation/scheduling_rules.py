@@ -5,7 +5,7 @@ from math import inf
 
 from minik8s.api.validation.duplicates import repeated
 from minik8s.api.validation.rules import Field, Table, struct
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -14,14 +14,13 @@ from minik8s.apimachinery.errors import (
     not_supported,
     required,
 )
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
 
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 # --- affinity ---------------------------------------------------------------------------------------------------
 
 
-def validate_affinity(affinity: Object, path: str) -> list[FieldError]:
+def validate_affinity(affinity: v1.Affinity, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if node := affinity.get("nodeAffinity"):
         errors += _validate_node_affinity(node, f"{path}.nodeAffinity")
@@ -31,7 +30,7 @@ def validate_affinity(affinity: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_node_affinity(affinity: Object, path: str) -> list[FieldError]:
+def _validate_node_affinity(affinity: v1.NodeAffinity, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if "requiredDuringSchedulingIgnoredDuringExecution" in affinity:
         selector = affinity["requiredDuringSchedulingIgnoredDuringExecution"]
@@ -43,7 +42,7 @@ def _validate_node_affinity(affinity: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_node_selector(selector: Object, path: str) -> list[FieldError]:
+def validate_node_selector(selector: v1.NodeSelector, path: str) -> list[FieldError]:
     terms = selector.get("nodeSelectorTerms")
     if not terms:
         return [required(f"{path}.nodeSelectorTerms", "must have at least one node selector term")]
@@ -53,7 +52,7 @@ def validate_node_selector(selector: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_node_term(term: Object, path: str, *, strict: bool) -> list[FieldError]:
+def _validate_node_term(term: v1.NodeSelectorTerm, path: str, *, strict: bool) -> list[FieldError]:
     """Validate a node selector term. ``strict`` requires valid label values, which preferred terms need not have."""
     errors: list[FieldError] = []
     for i, expression in enumerate(term.get("matchExpressions") or ()):
@@ -69,7 +68,7 @@ def _validate_node_term(term: Object, path: str, *, strict: bool) -> list[FieldE
     return errors
 
 
-def _validate_node_expression(expression: Object, path: str) -> list[FieldError]:
+def _validate_node_expression(expression: v1.NodeSelectorRequirement, path: str) -> list[FieldError]:
     operator = expression.get("operator", "")
     values = expression.get("values") or []
     key = expression.get("key", "")
@@ -90,7 +89,7 @@ def _validate_node_expression(expression: Object, path: str) -> list[FieldError]
     return errors
 
 
-def _validate_node_field(expression: Object, path: str) -> list[FieldError]:
+def _validate_node_field(expression: v1.NodeSelectorRequirement, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if expression.get("operator") in ("In", "NotIn"):
         if len(expression.get("values") or ()) != 1:
@@ -110,7 +109,7 @@ def _validate_node_field(expression: Object, path: str) -> list[FieldError]:
 _WEIGHT = Table(Field("weight", within=(1, 100), why="must be in the range 1-100", unset=0))
 
 
-def _validate_pod_affinity(affinity: Object, path: str) -> list[FieldError]:
+def _validate_pod_affinity(affinity: v1.PodAffinity | v1.PodAntiAffinity, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for i, term in enumerate(affinity.get("requiredDuringSchedulingIgnoredDuringExecution") or ()):
         errors += _validate_pod_term(term, f"{path}.requiredDuringSchedulingIgnoredDuringExecution[{i}]")
@@ -121,7 +120,7 @@ def _validate_pod_affinity(affinity: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_pod_term(term: Object, path: str) -> list[FieldError]:
+def _validate_pod_term(term: v1.PodAffinityTerm, path: str) -> list[FieldError]:
     errors = validate_label_selector(term.get("labelSelector"), f"{path}.labelSelector")
     errors += validate_label_selector(term.get("namespaceSelector"), f"{path}.namespaceSelector")
     for namespace in term.get("namespaces") or ():
@@ -133,7 +132,7 @@ def _validate_pod_term(term: Object, path: str) -> list[FieldError]:
     return errors + [invalid_value(f"{path}.topologyKey", key, problem) for problem in names.qualified_name(key)]
 
 
-def _validate_label_keys(term: Object, path: str) -> list[FieldError]:
+def _validate_label_keys(term: v1.PodAffinityTerm | v1.TopologySpreadConstraint, path: str) -> list[FieldError]:
     """Validate the ``matchLabelKeys`` and ``mismatchLabelKeys`` of a pod affinity term or a spread constraint."""
     match = term.get("matchLabelKeys") or []
     mismatch = term.get("mismatchLabelKeys") or []
@@ -166,7 +165,7 @@ def _validate_label_keys(term: Object, path: str) -> list[FieldError]:
 # --- tolerations and taints -------------------------------------------------------------------------------------
 
 
-def validate_tolerations(tolerations: list[Object], path: str) -> list[FieldError]:
+def validate_tolerations(tolerations: list[v1.Toleration], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for i, toleration in enumerate(tolerations):
         item_path = f"{path}[{i}]"
@@ -196,7 +195,7 @@ def validate_tolerations(tolerations: list[Object], path: str) -> list[FieldErro
     return errors
 
 
-def validate_taints(taints: list[Object], path: str) -> list[FieldError]:
+def validate_taints(taints: list[v1.Taint], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[tuple[str, str]] = set()
     for i, taint in enumerate(taints):
@@ -232,7 +231,7 @@ _INCLUSION = Table(
 )
 
 
-def validate_topology_spread(constraints: list[Object], path: str) -> list[FieldError]:
+def validate_topology_spread(constraints: list[v1.TopologySpreadConstraint], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     pairs = [(c.get("topologyKey", ""), c.get("whenUnsatisfiable", "")) for c in constraints]
     has_later_duplicate = repeated(reversed(pairs))[::-1]
@@ -248,7 +247,7 @@ def validate_topology_spread(constraints: list[Object], path: str) -> list[Field
     return errors
 
 
-def _validate_min_domains(constraint: Object, path: str) -> list[FieldError]:
+def _validate_min_domains(constraint: v1.TopologySpreadConstraint, path: str) -> list[FieldError]:
     domains = constraint.get("minDomains")
     action = constraint.get("whenUnsatisfiable", "")
     if domains is None:

@@ -2,10 +2,11 @@
 
 import re
 from collections.abc import Iterator
+from typing import Final
 
 from minik8s.api.validation import capabilities
 from minik8s.api.validation.volumes import validate_local_path
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -15,22 +16,22 @@ from minik8s.apimachinery.errors import (
     required,
     too_long,
 )
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 
 MAX_ID = 0x7FFFFFFF
 _MAX_SYSCTL_LENGTH = 253
 _MAX_PROFILE_LENGTH = 4095
-_CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")
+_CONTAINER_LISTS: Final = ("initContainers", "containers", "ephemeralContainers")
 
 
-def containers_with_path(spec: Object, path: str) -> Iterator[tuple[Object, str]]:
+def containers_with_path(spec: v1.PodSpec, path: str) -> Iterator[tuple[v1.Container, str]]:
     """Yield each container of a pod spec with its field path, in upstream's order."""
     for field in _CONTAINER_LISTS:
         for i, container in enumerate(spec.get(field) or ()):
             yield container, f"{path}.{field}[{i}]"
 
 
-def _validate_ids(context: Object, path: str, *fields: str) -> list[FieldError]:
+def _validate_ids(context: ReadOnlyObject, path: str, *fields: str) -> list[FieldError]:
     """Validate the user and group IDs in these fields of a security context."""
     return [
         invalid_value(f"{path}.{field}", context[field], names.between(0, MAX_ID))
@@ -42,7 +43,7 @@ def _validate_ids(context: Object, path: str, *fields: str) -> list[FieldError]:
 # --- containers -------------------------------------------------------------------------------------------------
 
 
-def validate_container_security(context: Object, path: str, *, host_users: bool) -> list[FieldError]:
+def validate_container_security(context: v1.SecurityContext, path: str, *, host_users: bool) -> list[FieldError]:
     errors = _validate_ids(context, path, "runAsUser", "runAsGroup")
     if context.get("privileged") and not capabilities.allow_privileged:
         errors.insert(0, forbidden_field(f"{path}.privileged", "disallowed by cluster policy"))
@@ -76,7 +77,7 @@ _CHOICES = {
 }
 
 
-def validate_pod_security(spec: Object, path: str) -> list[FieldError]:
+def validate_pod_security(spec: v1.PodSpec, path: str) -> list[FieldError]:
     context = spec.get("securityContext") or {}
     if not context and not spec.get("shareProcessNamespace"):
         return []
@@ -100,14 +101,14 @@ def validate_pod_security(spec: Object, path: str) -> list[FieldError]:
     )
 
 
-def _validate_choice(context: Object, field: str, path: str) -> list[FieldError]:
+def _validate_choice(context: ReadOnlyObject, field: str, path: str) -> list[FieldError]:
     value = context.get(field)
     if value is None or value in _CHOICES[field]:
         return []
     return [not_supported(f"{path}.{field}", value, _CHOICES[field])]
 
 
-def _validate_sysctls(spec: Object, sysctls: list[Object], path: str) -> list[FieldError]:
+def _validate_sysctls(spec: v1.PodSpec, sysctls: list[v1.Sysctl], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for i, sysctl in enumerate(sysctls):
@@ -129,7 +130,7 @@ def _validate_sysctls(spec: Object, sysctls: list[Object], path: str) -> list[Fi
     return errors
 
 
-def validate_host_users(spec: Object, path: str) -> list[FieldError]:
+def validate_host_users(spec: v1.PodSpec, path: str) -> list[FieldError]:
     """Validate that a pod with ``hostUsers: false`` shares no other namespace with the host."""
     if spec.get("hostUsers") is not False:
         return []
@@ -143,7 +144,7 @@ def validate_host_users(spec: Object, path: str) -> list[FieldError]:
 _PROFILES = ("Localhost", "RuntimeDefault", "Unconfined")
 
 
-def validate_seccomp(profile: Object | None, path: str) -> list[FieldError]:
+def validate_seccomp(profile: v1.SeccompProfile | None, path: str) -> list[FieldError]:
     if profile is None:
         return []
     kind = profile.get("type", "")
@@ -164,7 +165,7 @@ def validate_seccomp(profile: Object | None, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_apparmor(profile: Object | None, path: str) -> list[FieldError]:
+def _validate_apparmor(profile: v1.AppArmorProfile | None, path: str) -> list[FieldError]:
     if profile is None:
         return []
     kind = profile.get("type", "")
@@ -199,7 +200,7 @@ _DOMAIN_LENGTH_LIMIT = 256
 _MAX_USER_LENGTH = 104
 
 
-def _validate_windows_options(options: Object | None, path: str) -> list[FieldError]:
+def _validate_windows_options(options: v1.WindowsSecurityContextOptions | None, path: str) -> list[FieldError]:
     if options is None:
         return []
     errors: list[FieldError] = []
@@ -247,7 +248,7 @@ def _user_problems(name: str) -> list[str]:
     return problems
 
 
-def validate_host_process(spec: Object, path: str) -> list[FieldError]:
+def validate_host_process(spec: v1.PodSpec, path: str) -> list[FieldError]:
     """Validate that either all or none of a Windows pod's containers are host processes."""
     pod_setting = _host_process(spec)
     errors: list[FieldError] = []
@@ -270,7 +271,7 @@ def validate_host_process(spec: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _host_process(holder: Object) -> bool | None:
+def _host_process(holder: v1.PodSpec | v1.Container) -> bool | None:
     value: bool | None = ((holder.get("securityContext") or {}).get("windowsOptions") or {}).get("hostProcess")
     return value
 
@@ -282,13 +283,13 @@ _NOT_ON_WINDOWS = (
     "securityContext.supplementalGroups", "securityContext.supplementalGroupsPolicy",
     "securityContext.seLinuxChangePolicy",
 )  # fmt: skip
-_NOT_IN_WINDOWS_CONTAINERS = (
+_NOT_IN_WINDOWS_CONTAINERS: Final = (
     "appArmorProfile", "seLinuxOptions", "seccompProfile", "capabilities", "readOnlyRootFilesystem", "privileged",
     "allowPrivilegeEscalation", "procMount", "runAsUser", "runAsGroup",
 )  # fmt: skip
 
 
-def validate_os(spec: Object, path: str) -> list[FieldError]:
+def validate_os(spec: v1.PodSpec, path: str) -> list[FieldError]:
     """Reject the fields that the operating system in ``spec.os`` does not support."""
     if "os" not in spec:
         return []
@@ -300,7 +301,7 @@ def validate_os(spec: Object, path: str) -> list[FieldError]:
     return _validate_linux_pod(spec, path) if name == "linux" else _validate_windows_pod(spec, path)
 
 
-def _validate_linux_pod(spec: Object, path: str) -> list[FieldError]:
+def _validate_linux_pod(spec: v1.PodSpec, path: str) -> list[FieldError]:
     holders = [(spec, path), *containers_with_path(spec, path)]
     return [
         forbidden_field(f"{field_path}.securityContext.windowsOptions", "windows options cannot be set for a linux pod")
@@ -309,7 +310,7 @@ def _validate_linux_pod(spec: Object, path: str) -> list[FieldError]:
     ]
 
 
-def _validate_windows_pod(spec: Object, path: str) -> list[FieldError]:
+def _validate_windows_pod(spec: v1.PodSpec, path: str) -> list[FieldError]:
     detail = "cannot be set for a windows pod"
     errors = [forbidden_field(f"{path}.{field}", detail) for field in _NOT_ON_WINDOWS if _is_set(spec, field)]
     for container, container_path in containers_with_path(spec, path):
@@ -320,7 +321,7 @@ def _validate_windows_pod(spec: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _is_set(spec: Object, field: str) -> bool:
+def _is_set(spec: ReadOnlyObject, field: str) -> bool:
     """Return whether a pod spec sets one of the fields in ``_NOT_ON_WINDOWS``."""
     if field.startswith("securityContext."):
         return field.removeprefix("securityContext.") in (spec.get("securityContext") or {})

@@ -1,13 +1,14 @@
 """Validation of Services, and predicates for which addresses and ports a Service needs allocated."""
 
 import ipaddress
+from typing import Literal
 
 from minik8s.api.validation.address_rules import validate_cidr, validate_ip
 from minik8s.api.validation.containers import PROTOCOLS
 from minik8s.api.validation.objectmeta import validate_labels
 from minik8s.api.validation.probes import validate_port_or_name
 from minik8s.api.validation.rules import Field, Items, Table, struct
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -16,7 +17,6 @@ from minik8s.apimachinery.errors import (
     not_supported,
     required,
 )
-from minik8s.apimachinery.meta import Object
 
 _TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 _SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
@@ -31,30 +31,30 @@ _MAX_AFFINITY_SECONDS = 86400
 # --- what a Service needs allocated -----------------------------------------------------------------------------
 
 
-def is_headless(spec: Object) -> bool:
+def is_headless(spec: v1.ServiceSpec) -> bool:
     return spec.get("clusterIP") == "None" or (spec.get("clusterIPs") or [""])[0] == "None"
 
 
-def wants_cluster_ip(spec: Object) -> bool:
+def wants_cluster_ip(spec: v1.ServiceSpec) -> bool:
     """Return whether a Service needs a ClusterIP; ExternalName and headless Services do not."""
     return spec.get("type") in ("ClusterIP", "NodePort", "LoadBalancer") and not is_headless(spec)
 
 
-def wants_node_ports(spec: Object) -> bool:
+def wants_node_ports(spec: v1.ServiceSpec) -> bool:
     if spec.get("type") == "NodePort":
         return True
     return spec.get("type") == "LoadBalancer" and spec.get("allocateLoadBalancerNodePorts", True)
 
 
-def wants_health_check_port(spec: Object) -> bool:
+def wants_health_check_port(spec: v1.ServiceSpec) -> bool:
     return spec.get("type") == "LoadBalancer" and spec.get("externalTrafficPolicy") == "Local"
 
 
-def has_cluster_ip(spec: Object) -> bool:
+def has_cluster_ip(spec: v1.ServiceSpec) -> bool:
     return bool(spec.get("clusterIP")) and spec["clusterIP"] != "None"
 
 
-def externally_accessible(spec: Object) -> bool:
+def externally_accessible(spec: v1.ServiceSpec) -> bool:
     return spec.get("type") in ("LoadBalancer", "NodePort") or (
         spec.get("type") == "ClusterIP" and bool(spec.get("externalIPs"))
     )
@@ -63,7 +63,7 @@ def externally_accessible(spec: Object) -> bool:
 # --- rules ------------------------------------------------------------------------------------------------------
 
 
-def validate_service(obj: Object) -> list[FieldError]:
+def validate_service(obj: v1.Service) -> list[FieldError]:
     spec = obj["spec"]
     kind = spec.get("type", "")
     ports = spec.get("ports") or []
@@ -96,7 +96,7 @@ def _validate_topology_annotations(annotations: dict[str, str]) -> list[FieldErr
     return [invalid_value(f"metadata.annotations[{TOPOLOGY_MODE}]", mode, detail)]
 
 
-def _validate_for_type(kind: str, spec: Object) -> list[FieldError]:
+def _validate_for_type(kind: str, spec: v1.ServiceSpec) -> list[FieldError]:
     errors: list[FieldError] = []
     if kind in ("LoadBalancer", "NodePort") and is_headless(spec):
         errors.append(invalid_value("spec.clusterIPs[0]", "None", f"may not be set to 'None' for {kind} services"))
@@ -113,7 +113,7 @@ def _validate_for_type(kind: str, spec: Object) -> list[FieldError]:
     return errors
 
 
-def _validate_distinct_ports(kind: str, ports: list[Object]) -> list[FieldError]:
+def _validate_distinct_ports(kind: str, ports: list[v1.ServicePort]) -> list[FieldError]:
     """Reject ports and node ports that repeat with the same protocol, and node ports of a ClusterIP Service."""
     errors: list[FieldError] = []
     if kind == "ClusterIP":
@@ -148,7 +148,7 @@ _PORT = Table(
 )
 
 
-def _validate_port(port: Object, needs_name: bool, seen_names: set[str], path: str) -> list[FieldError]:
+def _validate_port(port: v1.ServicePort, needs_name: bool, seen_names: set[str], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     name = port.get("name", "")
     if name:
@@ -161,7 +161,7 @@ def _validate_port(port: Object, needs_name: bool, seen_names: set[str], path: s
     return errors + _PORT(port, path)
 
 
-def _validate_affinity(spec: Object) -> list[FieldError]:
+def _validate_affinity(spec: v1.ServiceSpec) -> list[FieldError]:
     affinity = spec.get("sessionAffinity", "")
     config = spec.get("sessionAffinityConfig")
     if not affinity:
@@ -212,7 +212,7 @@ _FAMILIES = Table(
 )
 
 
-def validate_cluster_ips(spec: Object) -> list[FieldError]:
+def validate_cluster_ips(spec: v1.ServiceSpec) -> list[FieldError]:
     """Validate ``clusterIPs``, ``ipFamilies`` and ``ipFamilyPolicy``, independently of the cluster's own families."""
     cluster_ip = spec.get("clusterIP", "")
     cluster_ips = spec.get("clusterIPs") or []
@@ -252,7 +252,7 @@ def _validate_ip_families(addresses: list[str], families: list[str]) -> list[Fie
     return errors
 
 
-def _validate_source_ranges(kind: str, obj: Object) -> list[FieldError]:
+def _validate_source_ranges(kind: str, obj: v1.Service) -> list[FieldError]:
     ranges = obj["spec"].get("loadBalancerSourceRanges")
     annotation = (obj["metadata"].get("annotations") or {}).get(_SOURCE_RANGES)
     errors: list[FieldError] = []
@@ -270,7 +270,7 @@ def _validate_source_ranges(kind: str, obj: Object) -> list[FieldError]:
     return errors
 
 
-def _validate_balancer_fields(kind: str, spec: Object) -> list[FieldError]:
+def _validate_balancer_fields(kind: str, spec: v1.ServiceSpec) -> list[FieldError]:
     errors: list[FieldError] = []
     is_balancer = kind == "LoadBalancer"
     if is_balancer and "allocateLoadBalancerNodePorts" not in spec:
@@ -289,7 +289,7 @@ def _validate_balancer_fields(kind: str, spec: Object) -> list[FieldError]:
 _DISTRIBUTION = Table(Field("trafficDistribution", choices=("PreferClose", "PreferSameZone", "PreferSameNode")))
 
 
-def _validate_traffic_policies(kind: str, spec: Object) -> list[FieldError]:
+def _validate_traffic_policies(kind: str, spec: v1.ServiceSpec) -> list[FieldError]:
     errors: list[FieldError] = []
     policy = spec.get("externalTrafficPolicy", "")
     port = spec.get("healthCheckNodePort", 0)
@@ -319,7 +319,7 @@ def _validate_traffic_policies(kind: str, spec: Object) -> list[FieldError]:
 # --- updates ----------------------------------------------------------------------------------------------------
 
 
-def validate_update(spec: Object, before: Object) -> list[FieldError]:
+def validate_update(spec: v1.ServiceSpec, before: v1.ServiceSpec) -> list[FieldError]:
     """Reject changes to a Service's allocated values, except when its type changes to or from ExternalName."""
     errors: list[FieldError] = []
     if "ExternalName" not in (spec.get("type"), before.get("type")):
@@ -337,7 +337,9 @@ def validate_update(spec: Object, before: Object) -> list[FieldError]:
     return errors
 
 
-def _validate_set_once(spec: Object, old_spec: Object, field: str, singular: str) -> list[FieldError]:
+def _validate_set_once(
+    spec: v1.ServiceSpec, old_spec: v1.ServiceSpec, field: Literal["clusterIPs", "ipFamilies"], singular: str
+) -> list[FieldError]:
     """Validate an update of ``clusterIPs`` or ``ipFamilies``: only the second entry may be added or removed."""
     old_values = old_spec.get(field) or []
     values = spec.get(field) or []
@@ -360,7 +362,7 @@ def _validate_set_once(spec: Object, old_spec: Object, field: str, singular: str
 # --- status -----------------------------------------------------------------------------------------------------
 
 
-def validate_balancer(status: Object, spec: Object) -> list[FieldError]:
+def validate_balancer(status: v1.LoadBalancerStatus, spec: v1.ServiceSpec) -> list[FieldError]:
     """Validate the ``status.loadBalancer`` of a Service with this spec."""
     path = "status.loadBalancer.ingress"
     entries = status.get("ingress") or ()

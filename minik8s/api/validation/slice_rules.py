@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from typing import Final
 
 from minik8s.api.validation.conditions import validate_conditions
 from minik8s.api.validation.device_rules import (
@@ -23,7 +24,7 @@ from minik8s.api.validation.objectmeta import IMMUTABLE
 from minik8s.api.validation.rules import Field, Table, unchanged
 from minik8s.api.validation.scheduling_rules import validate_node_selector
 from minik8s.api.validation.volumes import validate_csi_driver_name
-from minik8s.apimachinery import names, quantity
+from minik8s.apimachinery import names, quantity, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -33,7 +34,7 @@ from minik8s.apimachinery.errors import (
     too_long,
     too_many,
 )
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.util.formats import jsonvalue
 
 _MAX_DEVICES = 128
@@ -48,7 +49,7 @@ _MAX_BINDING = 4
 _MAX_CONSUMERS = 256
 _MAX_CONDITIONS = 8
 _MAX_VALID_VALUES = 10
-_NODE_SELECTION = ("nodeName", "nodeSelector", "allNodes")
+_NODE_SELECTION: Final = ("nodeName", "nodeSelector", "allNodes")
 _NUMBER = r"(0|[1-9]\d*)"
 _PRERELEASE = r"(0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)"
 _SEMVER = re.compile(
@@ -60,7 +61,7 @@ _SEMVER = re.compile(
 # --- node selection ---------------------------------------------------------------------------------------------
 
 
-def _node_selection(holder: Object, path: str, fields: Sequence[str]) -> tuple[list[str], list[FieldError]]:
+def _node_selection(holder: ReadOnlyObject, path: str, fields: Sequence[str]) -> tuple[list[str], list[FieldError]]:
     """Check the node selection ``fields`` of a ResourceSlice or device, such as ``nodeName`` and ``allNodes``. Return
     the names of those that are set, in backquotes for messages, and the errors in their values.
     """
@@ -83,7 +84,7 @@ def _node_selection(holder: Object, path: str, fields: Sequence[str]) -> tuple[l
     return set_fields, errors
 
 
-def validate_slice(spec: Object, path: str) -> list[FieldError]:
+def validate_slice(spec: v1.ResourceSliceSpec, path: str) -> list[FieldError]:
     """Validate the spec of a ResourceSlice."""
     errors = validate_csi_driver_name(spec.get("driver", ""), f"{path}.driver")
     errors += _POOL(spec.get("pool") or {}, f"{path}.pool")
@@ -95,11 +96,11 @@ def validate_slice(spec: Object, path: str) -> list[FieldError]:
     max_devices = _MAX_DEVICES_WITH_EXTRAS if has_extras else _MAX_DEVICES
     validate_device = partial(_validate_device, per_device_nodes=bool(spec.get("perDeviceNodeSelection")))
     errors += validate_list(spec, "devices", path, max_devices, validate_device, _key("name"))
-    validate_counter_set = partial(_validate_counters, name_field="name")
+    validate_counter_set = partial(_validate_counters, field="name")
     return errors + validate_list(spec, "sharedCounters", path, _MAX_COUNTER_SETS, validate_counter_set, _key("name"))
 
 
-def _validate_slice_nodes(spec: Object, path: str) -> list[FieldError]:
+def _validate_slice_nodes(spec: v1.ResourceSliceSpec, path: str) -> list[FieldError]:
     """Validate that a ResourceSlice selects its nodes in exactly one way."""
     set_fields, errors = _node_selection(spec, path, (*_NODE_SELECTION, "perDeviceNodeSelection"))
     terms = (spec.get("nodeSelector") or {}).get("nodeSelectorTerms") or []
@@ -114,7 +115,7 @@ def _validate_slice_nodes(spec: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _key(field: str) -> Callable[[Object], str]:
+def _key(field: str) -> Callable[[ReadOnlyObject], str]:
     """Return the function that identifies a list item by this field."""
     return lambda item: item.get(field, "")
 
@@ -126,7 +127,7 @@ _POOL = Table(
 )
 
 
-def validate_slice_update(spec: Object, before: Object, path: str) -> list[FieldError]:
+def validate_slice_update(spec: v1.ResourceSliceSpec, before: v1.ResourceSliceSpec, path: str) -> list[FieldError]:
     pool = spec.get("pool") or {}
     old_pool = before.get("pool") or {}
     return unchanged(pool, old_pool, f"{path}.pool", "name") + unchanged(spec, before, path, "driver", "nodeName")
@@ -135,7 +136,7 @@ def validate_slice_update(spec: Object, before: Object, path: str) -> list[Field
 # --- devices ----------------------------------------------------------------------------------------------------
 
 
-def _validate_device(device: Object, path: str, *, per_device_nodes: bool) -> list[FieldError]:
+def _validate_device(device: v1.Device, path: str, *, per_device_nodes: bool) -> list[FieldError]:
     """Validate one device of a ResourceSlice. ``per_device_nodes`` is the slice's ``perDeviceNodeSelection``."""
     errors = validate_dns_label(device.get("name", ""), f"{path}.name")
     attributes = device.get("attributes") or {}
@@ -156,7 +157,7 @@ def _validate_device(device: Object, path: str, *, per_device_nodes: bool) -> li
             amount, item_path, shared=shared
         )
     errors += validate_list(device, "taints", path, _MAX_TAINTS, validate_taint)
-    validate_consumption = partial(_validate_counters, name_field="counterSet")
+    validate_consumption = partial(_validate_counters, field="counterSet")
     errors += validate_list(device, "consumesCounters", path, _MAX_CONSUMED, validate_consumption, _key("counterSet"))
     return (
         errors
@@ -165,7 +166,7 @@ def _validate_device(device: Object, path: str, *, per_device_nodes: bool) -> li
     )
 
 
-def _validate_device_nodes(device: Object, path: str, *, per_device_nodes: bool) -> list[FieldError]:
+def _validate_device_nodes(device: v1.Device, path: str, *, per_device_nodes: bool) -> list[FieldError]:
     if not per_device_nodes:
         if not any(name in device for name in _NODE_SELECTION):
             return []
@@ -184,7 +185,7 @@ def _validate_device_nodes(device: Object, path: str, *, per_device_nodes: bool)
     ]
 
 
-def _validate_attribute(attribute: Object, path: str) -> list[FieldError]:
+def _validate_attribute(attribute: v1.DeviceAttribute, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     version = attribute.get("version")
     if version is not None and not _SEMVER.fullmatch(version):
@@ -198,11 +199,11 @@ def _validate_attribute(attribute: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_counters(holder: Object, path: str, name_field: str) -> list[FieldError]:
+def _validate_counters(holder: v1.CounterSet | v1.DeviceCounterConsumption, path: str, field: str) -> list[FieldError]:
     """Validate a counter set, or a device's consumption of one."""
-    set_name = holder.get(name_field, "")
+    set_name = holder.get(field, "")
     counters = holder.get("counters") or {}
-    errors = validate_dns_label(set_name, f"{path}.{name_field}") if set_name else [required(f"{path}.{name_field}")]
+    errors = validate_dns_label(set_name, f"{path}.{field}") if set_name else [required(f"{path}.{field}")]
     counters_path = f"{path}.counters"
     if not counters:
         return [*errors, required(counters_path)]
@@ -213,7 +214,7 @@ def _validate_counters(holder: Object, path: str, name_field: str) -> list[Field
     return errors
 
 
-def _validate_capacity(capacity: Object, path: str, *, shared: bool) -> list[FieldError]:
+def _validate_capacity(capacity: v1.DeviceCapacity, path: str, *, shared: bool) -> list[FieldError]:
     """Validate a capacity's request policy. ``shared`` means that the device allows multiple allocations."""
     policy = capacity.get("requestPolicy")
     request_policy_path = f"{path}.requestPolicy"
@@ -231,8 +232,10 @@ def _validate_capacity(capacity: Object, path: str, *, shared: bool) -> list[Fie
     kind = "validValues" if values else "validRange"
     if "default" not in policy:
         return [required(f"{request_policy_path}.default", f"required when {kind} is defined")]
-    find_errors = _valid_values_errors if values else _valid_range_errors
-    return list(find_errors(policy["default"], capacity["value"], policy[kind], f"{request_policy_path}.{kind}"))
+    kind_path = f"{request_policy_path}.{kind}"
+    if valid_range is None:
+        return list(_valid_values_errors(policy["default"], capacity["value"], values, kind_path))
+    return list(_valid_range_errors(policy["default"], capacity["value"], valid_range, kind_path))
 
 
 def _valid_values_errors(default: str, capacity: str, values: list[str], path: str) -> Iterator[FieldError]:
@@ -251,7 +254,9 @@ def _valid_values_errors(default: str, capacity: str, values: list[str], path: s
         yield invalid_value(path, default, "default value is not valid according to the requestPolicy")
 
 
-def _valid_range_errors(default: str, capacity: str, valid_range: Object, path: str) -> Iterator[FieldError]:
+def _valid_range_errors(
+    default: str, capacity: str, valid_range: v1.CapacityRequestPolicyRange, path: str
+) -> Iterator[FieldError]:
     """Yield the errors in a request policy's ``validRange``, given its default and the device's capacity."""
     low = valid_range.get("min")
     high = valid_range.get("max")
@@ -284,7 +289,7 @@ def _valid_range_errors(default: str, capacity: str, valid_range: Object, path: 
             yield invalid_value(f"{path}.step", value, detail)
 
 
-def _validate_binding_conditions(holder: Object, path: str) -> list[FieldError]:
+def _validate_binding_conditions(holder: v1.Device | v1.DeviceRequestAllocationResult, path: str) -> list[FieldError]:
     """Validate ``bindingConditions`` and ``bindingFailureConditions``, which need each other and may not overlap."""
     errors = validate_list(holder, "bindingConditions", path, _MAX_BINDING, validate_label_name, str)
     errors += validate_list(holder, "bindingFailureConditions", path, _MAX_BINDING, validate_label_name, str)
@@ -306,7 +311,7 @@ def _validate_binding_conditions(holder: Object, path: str) -> list[FieldError]:
 # --- ResourceClaim status ---------------------------------------------------------------------------------------
 
 
-def validate_claim_status(new: Object, old: Object) -> list[FieldError]:
+def validate_claim_status(new: v1.ResourceClaim, old: v1.ResourceClaim) -> list[FieldError]:
     """Validate a ResourceClaim's status update. An allocation may be set or cleared, but not changed."""
     status = new.get("status") or {}
     old_status = old.get("status") or {}
@@ -338,17 +343,17 @@ def validate_claim_status(new: Object, old: Object) -> list[FieldError]:
 _CONSUMER = Table(Field("resource", need=True), Field("name", need=True), Field("uid", need=True))
 
 
-def _adds_consumer(status: Object, old_status: Object) -> bool:
+def _adds_consumer(status: v1.ResourceClaimStatus, old_status: v1.ResourceClaimStatus) -> bool:
     old_consumers = old_status.get("reservedFor") or ()
     return any(consumer not in old_consumers for consumer in status.get("reservedFor") or ())
 
 
-def _device_id(device: Object) -> str:
+def _device_id(device: v1.AllocatedDeviceStatus | v1.DeviceRequestAllocationResult) -> str:
     device_id = "/".join(device.get(name, "") for name in ("driver", "pool", "device"))
     return f"{device_id}/{device['shareID']}" if device.get("shareID") else device_id
 
 
-def _validate_device_status(device: Object, path: str, allocated: set[str]) -> list[FieldError]:
+def _validate_device_status(device: v1.AllocatedDeviceStatus, path: str, allocated: set[str]) -> list[FieldError]:
     errors = _DEVICE_NAME(device, path)
     if _device_id(device) not in allocated:
         errors.append(invalid_value(path, _device_id(device), "must be an allocated device in the claim"))
@@ -366,17 +371,17 @@ _DEVICE_NAME = Table(
 )
 
 
-def _validate_allocation(allocation: Object, path: str, claim_devices: Object) -> list[FieldError]:
+def _validate_allocation(allocation: v1.AllocationResult, path: str, claim_devices: v1.DeviceClaim) -> list[FieldError]:
     devices = allocation.get("devices") or {}
     devices_path = f"{path}.devices"
     known_requests = request_names(claim_devices)
     validate_request = request_reference(known_requests)
 
-    def validate_result(entry: Object, entry_path: str) -> list[FieldError]:
+    def validate_result(entry: v1.DeviceRequestAllocationResult, entry_path: str) -> list[FieldError]:
         errors = validate_request(entry.get("request", ""), f"{entry_path}.request") + _DEVICE_NAME(entry, entry_path)
         return errors + _validate_binding_conditions(entry, entry_path) + validate_tolerations(entry, entry_path)
 
-    def validate_config(entry: Object, entry_path: str) -> list[FieldError]:
+    def validate_config(entry: v1.DeviceAllocationConfiguration, entry_path: str) -> list[FieldError]:
         return _SOURCE(entry, entry_path) + validate_configuration(entry, entry_path, known_requests)
 
     errors = validate_list(devices, "results", devices_path, MAX_RESULTS, validate_result)

@@ -1,15 +1,14 @@
 """Validation of a StorageClass's ``parameters`` and ``allowedTopologies``."""
 
 from minik8s.api.validation.duplicates import repeated
-from minik8s.apimachinery import names
+from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_long
-from minik8s.apimachinery.meta import Object
 
 _MAX_PARAMETERS = 512
 _MAX_PARAMETERS_SIZE = 256 * 1024
 
 
-def validate_parameters(parameters: Object, path: str) -> list[FieldError]:
+def validate_parameters(parameters: dict[str, str], path: str) -> list[FieldError]:
     if len(parameters) > _MAX_PARAMETERS:
         return [too_long(path, _MAX_PARAMETERS)]
     errors = [invalid_value(path, key, "field can not be empty.") for key in parameters if not key]
@@ -18,7 +17,7 @@ def validate_parameters(parameters: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_topologies(terms: list[Object], path: str) -> list[FieldError]:
+def validate_topologies(terms: list[v1.TopologySelectorTerm], path: str) -> list[FieldError]:
     """Validate ``allowedTopologies``, in which each expression is a label key with a list of values."""
     errors: list[FieldError] = []
     seen: set[frozenset[tuple[str, frozenset[str]]]] = set()

@@ -1,5 +1,7 @@
 """Validation of the ``clusterTrustBundle`` and ``podCertificate`` sources of projected volumes."""
 
+from typing import Final
+
 from minik8s.api.validation.certificate_rules import (
     bundle_name_problems,
     max_lifetime,
@@ -7,19 +9,16 @@ from minik8s.api.validation.certificate_rules import (
     validate_user_annotations,
 )
 from minik8s.api.validation.rules import Field, Table
+from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
 
 _MIN_EXPIRATION_SECONDS = 3600
 #: The fields of each source that name its files; at least one must be set.
-TRUST_FILES = {
-    "clusterTrustBundle": ("path",),
-    "podCertificate": ("credentialBundlePath", "keyPath", "certificateChainPath"),
-}
+CERTIFICATE_FILES: Final = ("credentialBundlePath", "keyPath", "certificateChainPath")
 
 
-def validate_trust_bundle(source: Object, path: str) -> list[FieldError]:
+def validate_trust_bundle(source: v1.ClusterTrustBundleProjection, path: str) -> list[FieldError]:
     """Validate a ``clusterTrustBundle`` source, which selects bundles either by name or by signer."""
     name = source.get("name")
     signer = source.get("signerName")
@@ -45,7 +44,7 @@ def validate_trust_bundle(source: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_lifetime(source: Object, path: str) -> list[FieldError]:
+def _validate_lifetime(source: v1.PodCertificateProjection, path: str) -> list[FieldError]:
     seconds = source.get("maxExpirationSeconds", _MIN_EXPIRATION_SECONDS)
     max_seconds = max_lifetime(source.get("signerName", ""))
     if _MIN_EXPIRATION_SECONDS <= seconds <= max_seconds:
@@ -55,9 +54,8 @@ def _validate_lifetime(source: Object, path: str) -> list[FieldError]:
     return [invalid_value(f"{path}.maxExpirationSeconds", seconds, detail)]
 
 
-def _validate_file_paths(source: Object, path: str) -> list[FieldError]:
-    fields = TRUST_FILES["podCertificate"]
-    if any(source.get(field) for field in fields):
+def _validate_file_paths(source: v1.PodCertificateProjection, path: str) -> list[FieldError]:
+    if any(source.get(field) for field in CERTIFICATE_FILES):
         return []
     return [required(path, "specify at least one of credentialBundlePath, keyPath, and certificateChainPath")]
 

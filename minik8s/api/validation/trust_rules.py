@@ -14,9 +14,8 @@ from minik8s.api.validation.certificate_rules import (
     validate_user_annotations,
 )
 from minik8s.api.validation.conditions import validate_conditions
-from minik8s.apimachinery import meta, names
+from minik8s.apimachinery import meta, names, v1
 from minik8s.apimachinery.errors import OMITTED, FieldError, invalid_value, not_supported, required, too_long
-from minik8s.apimachinery.meta import Object
 
 if TYPE_CHECKING:
     from cryptography.x509 import Certificate
@@ -84,18 +83,22 @@ def _parse_certificate(block: Block) -> Certificate | None:
 # --- PodCertificateRequest spec ---------------------------------------------------------------------------------
 
 
-def validate_pod_request(spec: Object) -> list[FieldError]:
+def validate_pod_request(spec: v1.PodCertificateRequestSpec) -> list[FieldError]:
     signer = spec.get("signerName", "")
     errors = validate_signer_name(signer, "spec.signerName")
     errors += validate_user_annotations(spec.get("unverifiedUserAnnotations") or {}, "spec.unverifiedUserAnnotations")
-    for subject in ("pod", "serviceAccount", "node"):
-        name = spec.get(f"{subject}Name", "")
-        uid = spec.get(f"{subject}UID", "")
-        errors += [invalid_value(f"spec.{subject}Name", name, problem) for problem in names.dns1123_subdomain(name)]
+    for name_field, uid_field in (
+        ("podName", "podUID"),
+        ("serviceAccountName", "serviceAccountUID"),
+        ("nodeName", "nodeUID"),
+    ):
+        name = spec.get(name_field, "")
+        uid = spec.get(uid_field, "")
+        errors += [invalid_value(f"spec.{name_field}", name, problem) for problem in names.dns1123_subdomain(name)]
         if not uid:
-            errors.append(invalid_value(f"spec.{subject}UID", uid, "must not be empty"))
+            errors.append(invalid_value(f"spec.{uid_field}", uid, "must not be empty"))
         elif len(uid.encode()) > _MAX_UID:
-            errors.append(too_long(f"spec.{subject}UID", _MAX_UID))
+            errors.append(too_long(f"spec.{uid_field}", _MAX_UID))
     seconds = spec.get("maxExpirationSeconds", 0)
     max_seconds = max_lifetime(signer)
     if not _MIN_LIFETIME_SECONDS <= seconds <= max_seconds:
@@ -148,7 +151,7 @@ def _key_problem(key: Any) -> tuple[str, str] | None:
 # --- PodCertificateRequest status -------------------------------------------------------------------------------
 
 
-def validate_pod_request_status(new: Object, old: Object) -> list[FieldError]:
+def validate_pod_request_status(new: v1.PodCertificateRequest, old: v1.PodCertificateRequest) -> list[FieldError]:
     """Validate a status update, which may only issue, deny or fail a pending request."""
     status = new.get("status") or {}
     old_status = old.get("status") or {}
@@ -172,7 +175,7 @@ def validate_pod_request_status(new: Object, old: Object) -> list[FieldError]:
     return [] if is_valid else [invalid_value("status", OMITTED, detail)]
 
 
-def _decision_problems(conditions: list[Object]) -> Iterator[FieldError]:
+def _decision_problems(conditions: list[v1.Condition]) -> Iterator[FieldError]:
     for i, condition in enumerate(conditions):
         kind = condition.get("type", "")
         item_path = f"status.conditions.[{i}]"
@@ -186,7 +189,7 @@ def _decision_problems(conditions: list[Object]) -> Iterator[FieldError]:
             yield not_supported(f"{item_path}.status", condition.get("status", ""), ("True",))
 
 
-def _issue_problems(status: Object, spec: Object) -> Iterator[FieldError]:
+def _issue_problems(status: v1.PodCertificateRequestStatus, spec: v1.PodCertificateRequestSpec) -> Iterator[FieldError]:
     """Yield the errors in an issued certificate chain; only the first is reported to the signer."""
     chain = status.get("certificateChain", "")
     if len(chain) > _MAX_CHAIN:
@@ -214,7 +217,7 @@ def _issue_problems(status: Object, spec: Object) -> Iterator[FieldError]:
         yield invalid_value(_CHAIN_PATH, chain, "intermediate certificate does not parse as valid X.509")
 
 
-def _time_problems(status: Object, leaf: Certificate, max_seconds: int) -> Iterator[FieldError]:
+def _time_problems(status: v1.PodCertificateRequestStatus, leaf: Certificate, max_seconds: int) -> Iterator[FieldError]:
     """Yield errors where the status' times contradict the leaf certificate, the clock or the request."""
     must_match = "must be present and consistent with the issued certificate"
     for field, detail in (

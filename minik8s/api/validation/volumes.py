@@ -2,13 +2,14 @@
 
 import posixpath
 import re
+from typing import Final
 
 from minik8s.api.poddefaults import TOKEN_PROJECTION
 from minik8s.api.validation.environment import validate_field_ref, validate_resource_field_ref
 from minik8s.api.validation.pvc_rules import validate_claim_template
 from minik8s.api.validation.rules import Field, Items, Rule, Table
-from minik8s.api.validation.trust_projections import TRUST_FILES, validate_pod_certificate, validate_trust_bundle
-from minik8s.apimachinery import names
+from minik8s.api.validation.trust_projections import validate_pod_certificate, validate_trust_bundle
+from minik8s.apimachinery import meta, names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
@@ -19,7 +20,6 @@ from minik8s.apimachinery.errors import (
     required,
     too_long,
 )
-from minik8s.apimachinery.meta import Object
 
 #: In upstream's order: if a volume has several sources, the first is validated and the others are rejected.
 SOURCES = (
@@ -44,13 +44,19 @@ ONE_TYPE = "may not specify more than 1 volume type"
 _NAME = Table(Field("name", need=True, form=names.dns1123_label))
 
 
+_TRUST_FILES = {
+    "clusterTrustBundle": ("path",),
+    "podCertificate": ("credentialBundlePath", "keyPath", "certificateChainPath"),
+}
+
+
 def validate_volumes(
-    volumes: list[Object], path: str, pod_name: str = ""
-) -> tuple[dict[str, Object], list[FieldError]]:
+    volumes: list[v1.Volume], path: str, pod_name: str = ""
+) -> tuple[dict[str, v1.Volume], list[FieldError]]:
     """Validate a pod's volumes. Return the valid ones by name, against which the containers' mounts are checked, and
     the list of errors.
     """
-    by_name: dict[str, Object] = {}
+    by_name: dict[str, v1.Volume] = {}
     errors: list[FieldError] = []
     for i, volume in enumerate(volumes):
         item_path = f"{path}[{i}]"
@@ -71,13 +77,13 @@ def validate_volumes(
     return by_name, errors
 
 
-def _validate_volume_source(volume: Object, path: str, pod_name: str) -> list[FieldError]:
+def _validate_volume_source(volume: v1.Volume, path: str, pod_name: str) -> list[FieldError]:
     """Validate that a volume has exactly one source, and the names that are derived from the volume's."""
     kinds = sorted(_ORDER.keys() & volume.keys(), key=_ORDER.__getitem__)
     if not kinds:
         return [required(path, "must specify a volume type")]
     kind, *extra_kinds = kinds
-    errors = validate_source(kind, volume[kind], path)
+    errors = validate_source(kind, meta.untyped(volume)[kind], path)
     for extra in extra_kinds:
         errors.append(forbidden_field(f"{path}.{_REPORTED_NAMES_IF_EXTRA.get(extra, extra)}", ONE_TYPE))
 
@@ -96,7 +102,7 @@ def _validate_volume_source(volume: Object, path: str, pod_name: str) -> list[Fi
     return errors
 
 
-def validate_source(kind: str, source: Object, path: str) -> list[FieldError]:
+def validate_source(kind: str, source: object, path: str) -> list[FieldError]:
     """Validate one volume source; ``path`` is the path of the object that holds it."""
     rule = _RULES.get(kind)
     return rule(source, f"{path}.{_REPORTED_NAMES.get(kind, kind)}") if rule else []
@@ -144,7 +150,7 @@ _FILE = Field("path", need=True, rule=_validate_unreserved_path)
 _ITEMS = Items("items", rule=Table(Field("key", need=True), _FILE, _mode("mode")))
 
 
-def _validate_downward_source(item: Object, path: str) -> list[FieldError]:
+def _validate_downward_source(item: v1.DownwardAPIVolumeFile, path: str) -> list[FieldError]:
     if "fieldRef" in item:
         errors = validate_field_ref(item["fieldRef"], _DOWNWARD_FIELDS, f"{path}.fieldRef")
         if "resourceFieldRef" in item:
@@ -159,7 +165,9 @@ def _validate_downward_source(item: Object, path: str) -> list[FieldError]:
 _DOWNWARD_FILE = Table(_FILE, _validate_downward_source, _mode("mode"))
 
 
-def _validate_downward_items(source: Object, path: str) -> list[FieldError]:
+def _validate_downward_items(
+    source: v1.DownwardAPIVolumeSource | v1.DownwardAPIProjection, path: str
+) -> list[FieldError]:
     """Validate the items of a downward API source. As upstream, errors name the source rather than the item."""
     errors: list[FieldError] = []
     for item in source.get("items") or ():
@@ -167,7 +175,14 @@ def _validate_downward_items(source: Object, path: str) -> list[FieldError]:
     return errors
 
 
-_PROJECTIONS = ("secret", "configMap", "downwardAPI", "serviceAccountToken", "clusterTrustBundle", "podCertificate")
+_PROJECTIONS: Final = (
+    "secret",
+    "configMap",
+    "downwardAPI",
+    "serviceAccountToken",
+    "clusterTrustBundle",
+    "podCertificate",
+)
 _NAMED_ITEMS = Table(Field("name", need=True), _ITEMS)
 _PROJECTED: dict[str, Rule] = {
     "secret": _NAMED_ITEMS,
@@ -178,7 +193,7 @@ _PROJECTED: dict[str, Rule] = {
 }
 
 
-def _validate_projected(source: Object, path: str) -> list[FieldError]:
+def _validate_projected(source: v1.ProjectedVolumeSource, path: str) -> list[FieldError]:
     """Validate the sources of a projected volume, whose files must have distinct paths."""
     if source == TOKEN_PROJECTION:
         return []
@@ -192,8 +207,8 @@ def _validate_projected(source: Object, path: str) -> list[FieldError]:
             if kind in _PROJECTED:
                 errors += _PROJECTED[kind](details, f"{item_path}.{kind}")
             elif kind == "serviceAccountToken":
-                errors += _validate_token(details, f"{item_path}.{kind}", path)
-            for field in TRUST_FILES.get(kind, ()):
+                errors += _validate_token(projection["serviceAccountToken"], f"{item_path}.{kind}", path)
+            for field in _TRUST_FILES.get(kind, ()):
                 file_path = details.get(field, "")
                 errors += _validate_unreserved_path(file_path, f"{item_path}.{kind}.{field}") + _validate_unique_path(
                     file_path, None, paths, path
@@ -217,7 +232,7 @@ def _validate_unique_path(file_path: str, source_name: str | None, seen: set[str
     return []
 
 
-def _validate_token(source: Object, path: str, volume_path: str) -> list[FieldError]:
+def _validate_token(source: v1.ServiceAccountTokenProjection, path: str, volume_path: str) -> list[FieldError]:
     errors = []
     seconds = source.get("expirationSeconds", 0)
     if seconds < _MIN_TOKEN_SECONDS:
@@ -235,7 +250,7 @@ def _validate_token(source: Object, path: str, volume_path: str) -> list[FieldEr
 # --- storage ----------------------------------------------------------------------------------------------------
 
 
-def _validate_host_path(source: Object, path: str) -> list[FieldError]:
+def _validate_host_path(source: v1.HostPathVolumeSource, path: str) -> list[FieldError]:
     target = source.get("path", "")
     if not target:
         return [required(f"{path}.path")]
@@ -245,13 +260,13 @@ def _validate_host_path(source: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_empty_dir(source: Object, path: str) -> list[FieldError]:
+def _validate_empty_dir(source: v1.EmptyDirVolumeSource, path: str) -> list[FieldError]:
     if str(source.get("sizeLimit", "0")).startswith("-"):
         return [forbidden_field(f"{path}.sizeLimit", "SizeLimit field must be a valid resource quantity")]
     return []
 
 
-def _validate_nfs(source: Object, path: str) -> list[FieldError]:
+def _validate_nfs(source: v1.NFSVolumeSource, path: str) -> list[FieldError]:
     errors = [required(f"{path}.{field}") for field in ("server", "path") if not source.get(field)]
     if not posixpath.isabs(source.get("path", "")):
         errors.append(invalid_value(f"{path}.path", source.get("path", ""), "must be an absolute path"))
@@ -276,7 +291,7 @@ _ISCSI_NAMES = {
 }
 
 
-def _validate_initiator(source: Object, path: str) -> list[FieldError]:
+def _validate_initiator(source: v1.ISCSIVolumeSource, path: str) -> list[FieldError]:
     uses_chap = source.get("chapAuthDiscovery") or source.get("chapAuthSession")
     errors = [required(f"{path}.secretRef")] if uses_chap and "secretRef" not in source else []
     # The lower-case path is upstream's.
@@ -292,7 +307,7 @@ def _validate_iscsi_name(name: str, path: str) -> list[FieldError]:
     return [] if is_name(name) else [invalid_value(path, name, "must be valid format")]
 
 
-def _validate_fc(source: Object, path: str) -> list[FieldError]:
+def _validate_fc(source: v1.FCVolumeSource, path: str) -> list[FieldError]:
     targets = source.get("targetWWNs") or []
     ids = source.get("wwids") or []
     lun = source.get("lun")
@@ -313,7 +328,7 @@ def _partitioned(field: str) -> Table:
     return Table(Field(field, need=True), Field("partition", within=(0, 255), why=names.between(1, 255)))
 
 
-def _validate_flex(source: Object, path: str) -> list[FieldError]:
+def _validate_flex(source: v1.FlexVolumeSource, path: str) -> list[FieldError]:
     errors = [] if source.get("driver") else [required(f"{path}.driver")]
     for key in source.get("options") or {}:
         domain = "." + key.partition("/")[0].lower()
@@ -323,7 +338,7 @@ def _validate_flex(source: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_flocker(source: Object, path: str) -> list[FieldError]:
+def _validate_flocker(source: v1.FlockerVolumeSource, path: str) -> list[FieldError]:
     name = source.get("datasetName")
     uuid = source.get("datasetUUID")
     if not name and not uuid:
@@ -337,7 +352,7 @@ def _validate_flocker(source: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_azure_disk(source: Object, path: str) -> list[FieldError]:
+def _validate_azure_disk(source: v1.AzureDiskVolumeSource, path: str) -> list[FieldError]:
     errors = _AZURE_DISK(source, path)
     kind = source.get("kind")
     uri = source.get("diskURI", "")
@@ -365,7 +380,7 @@ def validate_csi_driver_name(name: str, path: str) -> list[FieldError]:
     return errors + [invalid_value(path, name, problem) for problem in names.dns1123_subdomain(name.lower())]
 
 
-def _validate_csi(source: Object, path: str) -> list[FieldError]:
+def _validate_csi(source: v1.CSIVolumeSource, path: str) -> list[FieldError]:
     errors = validate_csi_driver_name(source.get("driver", ""), f"{path}.driver")
     secret = source.get("nodePublishSecretRef")
     if secret is not None and not secret.get("name"):

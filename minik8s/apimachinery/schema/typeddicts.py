@@ -3,20 +3,33 @@
 import keyword
 from pathlib import Path
 
+from minik8s.apimachinery.resources import RESOURCES
+from minik8s.apimachinery.schema import schema_for
 from minik8s.apimachinery.schema.definitions import Schema, definition
 
 STUB = Path(__file__).parent.with_name("v1.pyi")
-#: The types that annotations may name, with all their parts.
+#: The types that annotations may name besides the built-in kinds. All come with their parts.
 _EXPORTED = {
-    "api.core": ("Endpoints", "Namespace", "Node", "Pod", "Service"),
-    "api.apps": ("ControllerRevision", "DaemonSet", "Deployment", "ReplicaSet", "StatefulSet"),
+    "api.authentication": ("TokenRequest",),
     "api.authorization": ("SubjectRulesReviewStatus",),
-    "api.batch": ("CronJob", "Job"),
-    "api.coordination": ("Lease",),
-    "api.discovery": ("EndpointSlice",),
-    "api.policy": ("PodDisruptionBudget",),
-    "api.rbac": ("ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"),
+    "api.autoscaling": ("Scale",),
+    "api.core": ("Binding",),
+    "api.policy": ("Eviction",),
     "apimachinery.pkg.apis.meta": ("DeleteOptions", "ListMeta", "Status"),
+}
+#: The groups whose kinds have no types: a CRD's schema is a free-form document.
+_UNTYPED_GROUPS = ("apiextensions.k8s.io",)
+#: By the end of a definition's name, its class, if another group or version has a different type of that name.
+_RENAMED = {
+    "apiregistration.v1.ServiceReference": "APIServiceReference",
+    "autoscaling.v1.HorizontalPodAutoscaler": "HorizontalPodAutoscalerV1",
+    "autoscaling.v1.HorizontalPodAutoscalerSpec": "HorizontalPodAutoscalerSpecV1",
+    "autoscaling.v1.HorizontalPodAutoscalerStatus": "HorizontalPodAutoscalerStatusV1",
+    "core.v1.EphemeralContainer": "Container",
+    "core.v1.ResourceClaim": "ContainerResourceClaim",
+    "events.v1.Event": "EventsEvent",
+    "flowcontrol.v1.Subject": "FlowSubject",
+    "storage.v1.TokenRequest": "CSITokenRequest",
 }
 #: The fields that a valid manifest must have, besides each kind's ``metadata``. So has a static pod or a template.
 #: What only the API server adds, such as ``status``, is missing from those, and from an object yet to be created.
@@ -64,6 +77,9 @@ _Classes = dict[str, dict[str, str]]
 def render() -> str:
     """Return the text of the stub."""
     classes: _Classes = {}
+    for resource in RESOURCES:
+        if resource.group not in _UNTYPED_GROUPS:
+            _annotation(schema_for(resource), classes)
     for group, names in _EXPORTED.items():
         for name in names:
             _annotation(definition(f"io.k8s.{group}.v1.{name}"), classes)
@@ -72,10 +88,10 @@ def render() -> str:
 
 def _class_name(schema: Schema) -> str:
     """Return the name of a schema's TypedDict. Types that one function handles share a class with all their fields."""
-    name = schema.name.rpartition(".")[2]
-    if name.endswith("Condition"):
+    group, version, name = schema.name.split(".")[-3:]
+    if name.endswith("Condition") and "status" in schema.fields:
         return "Condition"
-    return "Container" if name == "EphemeralContainer" else name
+    return _RENAMED.get(f"{group}.{version}.{name}", name)
 
 
 def _annotation(schema: Schema, classes: _Classes) -> str:
