@@ -4,7 +4,9 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import distribution
-from minik8s.cluster.providers.supervisor import provision
+from minik8s.cluster.host.networking import ports
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.supervisor import allocation, provision
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.spec import Spec
 
@@ -32,3 +34,10 @@ def test_another_program_of_the_same_name_is_not_taken_for_distribution(tmp_path
     assert distribution.find() == ""
     program.write_text("#!/bin/sh\necho registry github.com/distribution/distribution/v3 3.0.0\n")
     assert distribution.find(previous=str(tmp_path / "removed")) == str(program)
+
+
+def test_a_registry_keeps_its_port_although_a_stopped_copy_has_the_same(monkeypatch):
+    monkeypatch.setattr(ports, "claim", lambda port: True)
+    spec = Spec("shop", ports={"registry": 5111}, config=ClusterConfig(registry=True))
+    allocation._allocate_port(spec, "registry", 5111, None, set(), {5111}, Progress(quiet=True))
+    assert spec.registry_address == "localhost:5111"

@@ -215,11 +215,12 @@ def _allocate_port(
             raise ClusterError(f"{process} is running on port {stored}; take the cluster down first to change that")
         return
     port = requested or stored or preferred
-    if port not in taken and ports.claim(port):
+    is_in_image_names = endpoint == REGISTRY and bool(requested or stored)  # so a stopped copy may have it too
+    if (is_in_image_names or port not in taken) and ports.claim(port):
         spec.ports[endpoint] = port
         return
     holder = "another cluster" if ports.is_free(port) else ports.holder(port)
-    if endpoint == REGISTRY and (requested or stored):  # the port is a part of each image's name
+    if is_in_image_names:
         raise ClusterError(f"the registry's port {port} is in use by {holder}: free it, or use --registry-port")
     if requested:
         raise ClusterError(
