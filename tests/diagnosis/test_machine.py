@@ -23,6 +23,10 @@ def test_a_call_to_a_load_balancer_on_loopback_goes_to_its_service():
     assert diagnosis.healthy, diagnosis.text()
     assert [hop.ref.name for hop in diagnosis.hops if hop.name == "service"] == ["web"]
 
+    balancer["metadata"]["annotations"] = {"minik8s.io/stand-in-ports": "80=8880"}
+    from_machine = ask("http://127.143.1.1:8880/", shop)
+    assert [hop.ref.name for hop in from_machine.hops if hop.name == "service"] == ["web"], from_machine.text()
+
 
 @pytest.mark.parametrize(
     ("listening", "words"),

@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import NamedTuple
 from urllib.parse import quote, unquote, urlsplit
 
+from minik8s.api import standinports
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import wording
@@ -215,6 +216,9 @@ class Request(Vertex):
         for service in self.facts.widest("Service", self.home):
             spec = service["spec"]
             addresses = [*(spec.get("clusterIPs") or ()), *(spec.get("externalIPs") or ()), *status.addresses(service)]
+            for own, stand_in in standinports.of(service).items():
+                if stand_in == number and self.ip in status.addresses(service):
+                    return connections(self.facts, service, own, protocol=self.url.protocol)
             has_port = any(port.number == number for port in network.ports_of(service))
             if self.ip in addresses and (has_port or not names.is_local(self.ip)):
                 return connections(self.facts, service, number, protocol=self.url.protocol)
