@@ -51,7 +51,7 @@ _OTHER_WORDS = {"apiVersions", "bind", "kid", "kinds", "Kind", "Metadata", "spec
 #: The annotation of each field. They are read as text, because mypy may check a module before it analyzes the stub.
 _STUB = (Path(__file__).parents[1] / "minik8s/apimachinery/v1.pyi").read_text()
 _CLASSES = {
-    name: dict(re.findall(r'(\w+)"?: (?:Required\[)?([\w\[]+)', body))
+    name: dict(re.findall(r'(\w+)"?: (?:Required\[)?([\w\[]+(?:, Any)?)', body))
     for name, body in re.findall(r"(?s)\n(?:class )?([A-Z]\w+)(.*?\n)(?=\n|\Z)", _STUB)
 }
 _METADATA = _CLASSES["ObjectMeta"] | _CLASSES["ListMeta"]
@@ -174,7 +174,7 @@ def _empty_get_signature(context: MethodSigContext) -> CallableType:
 def _has_path(owner: str, path: str) -> bool:
     """Return whether a class of the stub has the field at a dotted path. Any key may follow a map."""
     for name in path.split("."):
-        if owner.startswith("dict["):
+        if owner == "dict[str":  # but not ``dict[str, Any]``, which is a struct without fields
             return True
         owner = _CLASSES.get(owner, {}).get(name, "")
     return bool(owner)

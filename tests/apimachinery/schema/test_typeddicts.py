@@ -45,6 +45,7 @@ class Table:
 PAIRS = (("containers", 1), ("initContainres", 2))
 Table(Field("hostPort"), Field("protocl"))
 Table(Field("hostPort"), Field("ports"))
+print(Field("status.replicas"), Field("status.replicsa"))
 
 def unchanged(spec: v1.PodSpec, *fields: str) -> bool:
     return any(spec.get(field) for field in fields)
@@ -84,8 +85,8 @@ def test_mypy_rejects_misspelt_fields_and_an_object_of_another_kind(tmp_path):
     assert 'incompatible type "Node"; expected "Pod"' in output
     assert output.count(": error") == 14
 
-    misspelt = "protocl dnsPolciy initContainres so stauts slepe slepe os.nmae replicas"
+    misspelt = "protocl status.replicsa dnsPolciy initContainres so stauts slepe slepe os.nmae replicas"
     assert re.findall(r'key "([\w.]+)"', rules) == misspelt.split(), rules
     assert "No API type has all of hostPort, ports" in rules
     assert "key must be a string literal" in rules
-    assert rules.count(": error") == 12
+    assert rules.count(": error") == 13
