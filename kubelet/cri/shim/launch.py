@@ -397,12 +397,22 @@ def _execute(arguments: list[str], environment: dict[str, str]) -> NoReturn:
             posix.execve(candidate, arguments, environment)
         except OSError as error:
             if _is_executable(candidate):
-                raise _ExecRefused(f"exec {candidate}: {posix.strerror(error.errno or 0).lower()}") from None
+                raise _ExecRefused(f"exec {candidate}: {_refusal(candidate, error)}") from None
             if "/" in program or isinstance(error, PermissionError):
                 failure = error
     if failure is None:
         raise OSError(_ENOENT, f'exec: "{program}": executable file not found in $PATH')
     raise OSError(failure.errno, f'exec: "{program}": {posix.strerror(failure.errno or 0).lower()}')
+
+
+def _refusal(path: str, error: OSError) -> str:
+    """Return why the kernel refuses a program. A carriage return cannot be seen, and looks like a missing file."""
+    reason = posix.strerror(error.errno or 0).lower()
+    if error.errno == _ENOENT and posix.access(path, posix.R_OK):
+        first_line = posix.read(posix.open(path, posix.O_RDONLY), 256).partition(b"\n")[0]
+        if first_line.startswith(b"#!") and first_line.endswith(b"\r"):
+            return f"{reason} (its #! line ends in a carriage return)"
+    return reason
 
 
 def _is_executable(path: str) -> bool:
