@@ -9,7 +9,7 @@ from minik8s.cli.util.session import Session
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import selection
 from minik8s.cluster.state.home import Home
-from minik8s.diagnosis import Diagnosis, Survey
+from minik8s.diagnosis import Diagnosis, Finding, Survey
 
 #: The commands of the advice that follow the kubeconfig, and those that act on a cluster of this machine.
 _THROUGH_API = re.compile(
@@ -28,8 +28,12 @@ def aimed[ResultT: Diagnosis | Survey](result: ResultT, session: Session) -> Res
         text = _THROUGH_API.sub(lambda _: shlex.join(["mk8s", *flags]) + " ", text)
         return _LOCAL.sub(lambda match: local_command(match[1], home), text) if home else text
 
+    def aim_finding(finding: Finding) -> Finding:
+        guess = finding.possible_cause and aim_finding(finding.possible_cause)
+        return replace(finding, advice=aim(finding.advice), possible_cause=guess)
+
     # A federation member has a kubeconfig of its own.
-    findings = tuple(each if each.cluster else replace(each, advice=aim(each.advice)) for each in result.findings)
+    findings = tuple(each if each.cluster else aim_finding(each) for each in result.findings)
     notes = tuple(map(aim, result.notes))
     if home is None and any(_LOCAL.search(finding.advice) for finding in findings):
         notes += (_ELSEWHERE,)

@@ -7,11 +7,11 @@ from functools import partial
 from itertools import chain
 
 from minik8s.apimachinery import meta
-from minik8s.diagnosis.facts.access import Webhook
+from minik8s.diagnosis import causation
+from minik8s.diagnosis.facts.calls import Call
 from minik8s.diagnosis.facts.containers import Container
 from minik8s.diagnosis.facts.graph import Edge, Relation, Vertex
 from minik8s.diagnosis.facts.store import settled
-from minik8s.diagnosis.facts.workloads import Workload
 from minik8s.diagnosis.model import Finding, Hop, Ref
 from minik8s.diagnosis.rules.evidence import INFERRED, POSSIBLE, RECORDED, Basis, Weight
 from minik8s.diagnosis.rules.table import Observation, Role, observe
@@ -43,7 +43,7 @@ class Graph:
 
     async def explore(self) -> None:
         """Visit all vertices, those at the same distance from the roots concurrently."""
-        level = dict.fromkeys(self.roots, 0)
+        level = {root: 0 for root in self.roots if root not in self.edges}
         while level:
             await asyncio.gather(*(settled(self.visit, each) for each in level))
             following: dict[Vertex, int] = {}
@@ -100,7 +100,7 @@ def _of_weight(weight: Weight, observations: list[Observation]) -> list[Observat
 def _is_guess(cause: Observation, effect: Observation, sure: _Parents) -> bool:
     """Return whether a cause may be near an effect by chance. ``sure`` has what the effect is known to depend on."""
     if cause.weight is not Weight.SUSPECT or cause.finding.evidence == POSSIBLE:
-        return cause.weight is Weight.HINT or cause.finding.evidence == POSSIBLE
+        return cause.finding.evidence == POSSIBLE
     is_about_program = isinstance(effect.vertex, Container) or isinstance(cause.vertex, Container)
     return cause.vertex not in sure or (is_about_program and not (cause.finding.hop or "basis" in cause.values))
 
@@ -126,6 +126,14 @@ class Ranking:
         exposed = graph.search(near, lambda _, edge: edge.relation is not Relation.USED_BY)
         self._parents = graph.search(exposed, lambda *_: True)
         self._own = {vertex.ref for vertex in owned} if subject else set()
+        unused = {
+            edge.target
+            for edges in graph.edges.values()
+            for edge in edges
+            if edge.is_guess and isinstance(edge.target, Call)
+        }
+        #: In an object's diagnosis, a fault behind an address that no program is known to call needs a symptom.
+        self._relevant = graph.search(owned, lambda vertex, _: not subject or vertex not in unused)
 
         def matters(observation: Observation) -> bool:
             vertex = observation.vertex
@@ -181,9 +189,12 @@ class Ranking:
 
     def _is_felt(self, observation: Observation) -> bool:
         """Return whether an observation is reported even if no symptom depends on it."""
-        if observation.rule.role is Role.NOTE or (observation.rule.refines and observation.rule.is_proximate):
+        rule = observation.rule
+        if observation.vertex not in self._relevant and self._subject not in observation.named:
             return False
-        if observation.rule.refines and observation.weight is Weight.FIRM:
+        if rule.role is Role.NOTE or (rule.refines and rule.is_proximate):
+            return False
+        if rule.refines and observation.weight is Weight.FIRM:
             return observation.finding.evidence != POSSIBLE
         return observation.weight is Weight.FIRM or (
             observation.weight is Weight.SUSPECT and not self._own.isdisjoint(observation.named)
@@ -200,25 +211,17 @@ class Ranking:
 
     def _candidates(self, effect: Observation) -> list[Observation]:
         """Return what may explain an effect, the most convincing first, and of those the nearest."""
-        own = [o for o in self._observed[effect.vertex] if o.rule.role is Role.CAUSE and not o.rule.is_effect]
-        _, *vertices = self._graph.dependencies(effect.vertex)
-        if isinstance(effect.vertex, Workload):  # its Service holds up none of its pods
-            own = [o for o in own if not o.finding.hop]
-        if effect.rule.name == "refused":  # only an absent class or a failing webhook makes the API server refuse
-            own = [o for o in own if "missing" in o.values and o.values["missing"].kind in effect.finding.message]
-            targets = (edge.target for edge in self._graph.edges[effect.vertex])
-            hooks = [target for target in targets if isinstance(target, Webhook) and target in vertices]
-            vertices = [each for hook in hooks for each in self._graph.dependencies(hook) if each is not effect.vertex]
-        deeper = [o for vertex in vertices for o in self._observed[vertex] if not o.follows(effect)]
+        vertices = self._graph.search(
+            {effect.vertex: None},
+            lambda _, edge: edge.relation is Relation.DEPENDS and causation.may_pass(edge.target, effect),
+        )
+        faults = [o for vertex in vertices for o in self._observed[vertex] if causation.can_cause(o, effect)]
+        own = [o for o in faults if o.vertex is effect.vertex and o.rule.role is Role.CAUSE and not o.rule.is_effect]
+        deeper = [o for o in faults if o.vertex is not effect.vertex and not o.follows(effect)]
         causes = [o for o in (*own, *deeper) if o.rule.role is Role.CAUSE and not o.rule.is_proximate]
         effects = sorted((o for o in deeper if o.rule.is_effect), key=lambda o: o.finding.reason in _STARTING)
-
-        candidates = _of_weight(Weight.FIRM, causes + effects) + _of_weight(Weight.SUSPECT, causes)
-        if effect.rule.role is Role.SYMPTOM:  # a proximate cause is a better answer than these
-            candidates += [o for o in own if o.rule.is_proximate]
-            if not effect.finding.log:  # a log that points at none of them says more than a hint
-                candidates += _of_weight(Weight.HINT, causes)
-        return candidates
+        proximate = [o for o in own if o.rule.is_proximate and effect.rule.role is Role.SYMPTOM]
+        return _of_weight(Weight.FIRM, causes + effects) + _of_weight(Weight.SUSPECT, causes) + proximate
 
     def _path(self, observation: Observation) -> list[Ref]:
         """Return the objects from a root of the graph to an observation's object."""
@@ -303,6 +306,8 @@ class Ranking:
         reported = list(chain.from_iterable(self._groups.values()))
         identities = {_identity(each) for seen in reported for each in (seen, self._guesses.get(seen, seen))}
         troubled = {observation.vertex.ref for observation in reported}
+        start = dict.fromkeys(observation.vertex for observation in reported)
+        involved = {each.ref for each in self._graph.search(start, lambda _, edge: edge.relation is Relation.DEPENDS)}
         notes = []
         for observation in sorted(self._all, key=lambda o: o.rule.role is Role.NOTE):
             rule = observation.rule
@@ -310,17 +315,22 @@ class Ranking:
             is_reported = _identity(observation) in identities or observation in self._because
             is_repeat = observation.vertex.ref in troubled and _is_repeated(observation, reported)
             is_echo = rule.is_echo and (rule.role is not Role.NOTE or is_repeat)
-            if not (is_reported or is_echo or (rule.refines and rule.is_proximate)):
+            is_idle = observation.vertex.ref not in involved and self._is_idle(observation)
+            if not (is_reported or is_echo or is_idle or (rule.refines and rule.is_proximate)):
                 ref = finding.path[-1]
                 cluster = finding.cluster and f"cluster {finding.cluster}"
                 where = [cluster, ref.namespace if with_namespaces else "", "" if ref == self._subject else str(ref)]
                 is_possible = finding.evidence == POSSIBLE and observation.weight is Weight.FIRM
-                notes.append(
-                    ": ".join(
-                        filter(None, [*where, f"possibly, {finding.message}" if is_possible else finding.message])
-                    )
-                )
+                message = f"possibly, {finding.message}" if is_possible else finding.message
+                notes.append(": ".join(filter(None, [*where, message])))
         return list(dict.fromkeys(notes))
+
+    def _is_idle(self, observation: Observation) -> bool:
+        """Return whether an observation is common in applications that work, and so is left out where nothing fails."""
+        if observation.weight is Weight.HINT:
+            is_about_program = isinstance(observation.vertex, Container | Call) and observation.rule.role is Role.CAUSE
+            return is_about_program or not self._subject
+        return observation.weight is Weight.SUSPECT and observation.vertex.is_shipped and not self._groups
 
     def hops(self, vertex: Vertex) -> list[Hop]:
         """Return the hops at a vertex, of which those with a finding have failed."""
@@ -334,7 +344,10 @@ class Ranking:
             if name and _identity(observation) in self._groups and not is_shown:
                 hops = [hop for hop in hops if hop.name != name]
                 ref = observation.finding.path[-1]
-                hops.append(Hop(name, ref, "failed", f"{ref}: {observation.finding.message}"))
+                message = f"{ref}: {observation.finding.message}"
+                hops.append(
+                    Hop(name, ref, "unchecked" if observation.finding.evidence == POSSIBLE else "failed", message)
+                )
         return sorted((hop for hop in hops if hop.message), key=lambda hop: _HOP_ORDER.index(hop.name))
 
 

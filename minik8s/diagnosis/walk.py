@@ -15,6 +15,7 @@ from minik8s.diagnosis.facts.requests import Answer, PodRequest, Request, Url
 from minik8s.diagnosis.facts.store import Facts, gathering, is_current_failure, settled
 from minik8s.diagnosis.model import ComponentStates, Diagnosis, Ref, Survey
 from minik8s.diagnosis.ranking import Graph, Ranking
+from minik8s.diagnosis.reader import event_time
 from minik8s.kubeclient.rest import Client
 
 #: A bound on the length of a chain of owners.
@@ -61,10 +62,14 @@ async def survey(client: Client, namespace: str = "", *, stopped: ComponentState
         owners = {meta.uid(obj) for obj in objects if obj["kind"] in _WORKLOADS}
         tops = [obj for obj in objects if (meta.controller_of(obj) or {"uid": ""})["uid"] not in owners]
         roots = [await settled(vertex_of, facts, each) for each in tops]
-        failing = [await settled(vertex_of, facts, each) for each in await _failing(facts, namespace)]
-        roots += [each for each in failing if each not in roots]
         roots += [Component.named(facts, name) for name in dict.fromkeys((*facts.stopped, *Component.LEASES))]
-        answer = await _answer(facts, Graph(roots))
+        graph = Graph(roots)
+        await graph.explore()
+        reached = {vertex.ref for vertex in graph.edges if vertex.is_whole}
+        for obj in (each for each in await _warned(facts, namespace) if Ref.from_object(each) not in reached):
+            graph.roots.append(Vertex.at(facts, obj))  # of the base class, so that only its events are looked at
+            graph.roots[-1].is_whole = True
+        answer = await _answer(facts, graph)
     counts = [wording.count(sum(obj["kind"] == kind for obj in objects), kind) for kind in ("Pod", "Service", "Node")]
     checked = (f"{wording.count(len(objects), 'object')} ({', '.join(counts)})", *answer["checked"])
     unchecked = ("what applications answer", *answer["unchecked"])[:_SHOWN]
@@ -99,15 +104,18 @@ async def trace_request(
             root = PodRequest.at(facts, target, peer)
         graph = Graph([root])
         answer = await _answer(facts, graph)
-        # What is only suspected, and this machine's own DNS, are no reason not to ask.
-        is_clear = all(finding.rule in ("prefix_unknown", "host_not_resolved") for finding in answer["findings"])
+        # This machine's own DNS is no reason not to ask, and a guess fails no hop.
+        is_clear = all(hop.state != "failed" or (hop.name, hop.ref) == ("dns", subject) for hop in answer["hops"])
         if send and is_clear and (sent := await settled(_get, graph, stand_in, url)):
+            is_served = isinstance(outcome := await settled(lambda: sent.outcome), int) and outcome < 400
+            refuted = ("prefix_unknown", *(("backend_protocol", "undeclared_target") if is_served else ()))
             for vertex, observed in graph.observed.items():
-                graph.observed[vertex] = [each for each in observed if each.rule.name != "prefix_unknown"]
+                graph.observed[vertex] = [each for each in observed if each.rule.name not in refuted]
             graph.roots.append(sent)
             answer = await _answer(facts, graph)
         else:
-            why = "the request does not get as far as a pod from here" if send else "--request sends one GET"
+            why = "no way from here to a pod is known" if is_clear else "an earlier hop fails"
+            why = why if send else "--request sends one GET"
             answer["unchecked"] += (f"the application's answer: {why}",)
     has_failed = any(hop.state == "failed" for hop in answer["hops"])
     has_failed |= any(finding.rule == "connection_fails" for finding in answer["findings"])
@@ -157,11 +165,12 @@ async def _answer(facts: Facts, graph: Graph) -> dict[str, Any]:
         facts.unchecked |= member.unchecked
         lines = member.reader.unread if member.reader else ()
         unread += [line.replace(": ", f" in cluster {member.cluster}: ", 1) for line in lines]
+    warnings = "Warning events of the last 5 minutes" if facts.is_survey else "Warning events"
     return {
         "findings": ranking.findings(),
         "notes": tuple(notes),
         "unread": tuple(unread),
-        "checked": tuple(dict.fromkeys(filter(None, [*(each.checked for each in graph.edges), "Warning events"]))),
+        "checked": tuple(dict.fromkeys(filter(None, [*(each.checked for each in graph.edges), warnings]))),
         "unchecked": tuple(
             dict.fromkeys([*(hop.message for hop in hops if hop.state == "unchecked"), *facts.unchecked])
         ),
@@ -187,10 +196,12 @@ async def _objects(facts: Facts, namespace: str) -> list[Object]:
     return [obj for obj in objects if obj["kind"] not in _LARGE or meta.is_deleting(obj)]
 
 
-async def _failing(facts: Facts, namespace: str) -> list[Object]:
-    """Return the objects on which a component keeps failing. They may be of a kind that a survey does not read."""
+async def _warned(facts: Facts, namespace: str) -> list[Object]:
+    """Return the objects with Warning events, of whatever kind. Of pods, which others stand for, only failures count."""
     assert facts.reader
-    events = [event for event in await facts.reader.all_warnings(namespace) if is_current_failure(event, facts.now)]
+    oldest = meta.format_time(facts.now - rules.cluster.RECENT_SECONDS)
+    events = [event for event in await facts.reader.all_warnings(namespace) if event_time(event) >= oldest]
+    events = [e for e in events if e["involvedObject"].get("kind") != "Pod" or is_current_failure(e, facts.now)]
     refs = dict.fromkeys(
         Ref(each.get("kind", ""), each.get("name", ""), each.get("namespace", ""), each.get("apiVersion", "v1"))
         for each in (event["involvedObject"] for event in events)

@@ -8,6 +8,7 @@ from functools import partial
 
 from minik8s.diagnosis import ComponentState
 from minik8s.diagnosis.model import FirewallState
+from minik8s.diagnosis.rules.programs import TOKEN_DIRECTORY
 from minik8s.kubeclient import failureevents
 from minik8s.kubeclient.federation import API_VERSION, MANAGED_BY, MANAGED_BY_LABEL
 from tests.diagnosis.memory import (
@@ -122,6 +123,20 @@ def changed(age):
     fields = [{"time": ago(age), "fieldsV1": {"f:data": {"f:mode": {}}}}]
     config = obj("ConfigMap", "files", data={"mode": "fast"}, metadata={"managedFields": fields})
     return [pod(env=env(MODE=("configMap", "files", "mode"))), config]
+
+
+def locked(line):
+    """A rollout whose old and new pod mount one claim."""
+    options = mounting(persistentVolumeClaim={"claimName": "data"})
+    objects = rollout(partial(crashed, line, **options), hostname="x")
+    return [objects, pod(name="old", owner=objects[1], **options), claim("Bound")]
+
+
+def corrected(image):
+    """A CronJob whose active Job has this image."""
+    template = workload()["spec"]["template"]
+    owner = cronjob(1, concurrencyPolicy="Forbid", jobTemplate={"spec": {"template": template}})
+    return [owner, workload("Job", "run", owner=owner, template={"containers": [{"name": "main", "image": image}]})]
 
 
 def partly_done(since):
@@ -341,10 +356,18 @@ CASES = {
     "missing_file": (
         partial(crashed, **mounting(emptyDir={})), "/app/x: no such file", "no such user", "not in volume v"),
     "no_space": (crashed, "write /dev/shm/x: no space left on device", "no space between words", "medium: Memory"),
-    "blamed_setting": (
-        partial(crashed, env=env(MODE="trubo")), "invalid mode trubo", "invalid licence", '"trubo" of variable MODE'),
+    "named_setting": (partial(crashed, env=env(MODE="trubo")), "invalid mode trubo", "invalid licence", "variable MODE"),
+    "lock_held": (locked, "error: cannot lock /app/lock: busy", "cannot lock /app/lock: Permission denied", "Recreate"),
+    "account_recreated": (
+        lambda age: [crashed("ERROR Unauthorized", **mounting(TOKEN_DIRECTORY, projected={})),
+                     obj("ServiceAccount", "default", metadata={"creationTimestamp": ago(age)})],
+        60, 901, "serviceaccount/default was created again"),
+    "outdated_job": (corrected, "typo", "web", "mk8s delete job/run"),
+    "redirect_loop": (
+        lambda path: ["https://shop.test/", ingress(tls=[{}]), app(),
+                      Options(send=True, code=307, headers={"location": f"https://shop.test{path}"})],
+        "/", "/login", "backend-protocol: HTTPS"),
     "command_ends": (lambda code: crashed(end=ended(code)), 0, 1, "stays in the foreground"),
-    "rollout_broke_it": (lambda ready: rollout(crashed, ready, hostname="x"), 1, 0, "rollout undo deployment/web"),
     # pods
     "pod_failed": (
         lambda phase: pod(status={"phase": phase, "reason": "Evicted"}), "Failed", "Succeeded", "Set requests"),

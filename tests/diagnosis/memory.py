@@ -75,7 +75,16 @@ def flat(objects):
     return [each for part in objects for each in flat(part)] if isinstance(objects, list | tuple) else [objects]
 
 
-def ask(*parts, code=200, resolves=("192.0.2.1",), connection_error="", listening=None, is_routed=True, **options):
+def ask(
+    *parts,
+    code=200,
+    headers=(),
+    resolves=("192.0.2.1",),
+    connection_error="",
+    listening=None,
+    is_routed=True,
+    **options,
+):
     """Ask about the first part: an object, a URL, or a namespace by its name. The others are the cluster's objects.
 
     ``listening`` has the address and port of each of the machine's listeners.
@@ -99,7 +108,7 @@ def ask(*parts, code=200, resolves=("192.0.2.1",), connection_error="", listenin
         mock.patch.object(requests, "_connect", mock.AsyncMock(return_value=connection_error)),
         mock.patch.object(machine, "_sockets", mock.AsyncMock(return_value=sockets)),
         mock.patch.object(machine, "_lacks_route", mock.AsyncMock(return_value=not is_routed)),
-        mock.patch.object(requests, "_get", mock.AsyncMock(return_value=code)),
+        mock.patch.object(requests, "_get", mock.AsyncMock(return_value=(code, dict(headers)))),
     ):
         return asyncio.run(answer)
 

@@ -23,16 +23,10 @@ def test_a_timeout_on_a_service_points_at_the_pod_behind_it(client, error):
     assert finding.advice.endswith("mk8s logs pod/cart -n shop -c main")
 
 
-@pytest.mark.parametrize(
-    ("line", "rule"),
-    [
-        ("ERROR GET http://cart/: unexpected end of stream", "logs_errors"),
-        ("ERROR unsupported URL scheme in http://cart/", "blamed_setting"),
-    ],
-)
-def test_the_address_of_a_service_is_blamed_only_for_its_form(line, rule):
+@pytest.mark.parametrize("line", ["ERROR GET http://cart/: unexpected end", "ERROR unsupported scheme in http://cart/"])
+def test_an_address_is_not_blamed_for_being_in_an_error(line):
     finding = first_finding(logging(line, env=env(CART_URL="http://cart/")), app("cart"))
-    assert finding.rule == rule
+    assert finding.rule == "logs_errors"
     assert "pod/cart" not in finding.advice
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.diagnosis.facts import machine
 from tests.diagnosis.cases import on_one_machine
-from tests.diagnosis.memory import ago, ask, crashed, ended, event, mounting, obj, pending, pod, service, workload
+from tests.diagnosis.memory import ago, ask, crashed, ended, event, obj, pending, pod, service, workload
 
 
 def rules(answer):
@@ -61,12 +61,6 @@ def test_a_pending_pod_names_who_preempted_its_predecessor(victim, age, is_named
     assert ("by pod/urgent -n shop, which has a higher priority" in text) == is_named
 
 
-@pytest.mark.parametrize(("key", "is_blamed"), [("a", False), ("list", False), ("lists.txt", True)])
-def test_a_mounted_file_is_blamed_only_if_the_error_has_its_whole_name(key, is_blamed):
-    failing = crashed("ERROR a line of /etc/app/lists.txt is too long", **mounting())
-    assert ("blamed_setting" in rules(ask([failing, obj("ConfigMap", "files", data={key: "x"})]))) == is_blamed
-
-
 def refused_stateful_set(reason="failed quota: q", **spec):
     stuck = workload("StatefulSet", status={"availableReplicas": 0, "updatedReplicas": 0}, replicas=2, **spec)
     return [stuck, event(stuck, "FailedCreate", f'pods "web-1" is forbidden: {reason}')]
@@ -81,12 +75,12 @@ def test_a_workloads_own_settings_do_not_lead_to_a_refusal_of_its_pods(spec):
 
 
 @pytest.mark.parametrize(
-    ("reason", "role"), [("no PriorityClass with name absent was found", "symptom"), ("failed quota: q", "cause")]
+    ("reason", "first"),
+    [("no PriorityClass with name absent was found", "PriorityClassNotFound"), ("failed quota: q", "FailedCreate")],
 )
-def test_an_absent_priority_class_leads_only_to_a_refusal_that_names_it(reason, role):
+def test_an_absent_priority_class_leads_only_to_a_refusal_that_names_it(reason, first):
     answer = ask(refused_stateful_set(reason, serviceName="web", template={"priorityClassName": "absent"}))
-    roles = {finding.reason: finding.role for finding in answer.findings}
-    assert (roles["PriorityClassNotFound"], roles["FailedCreate"]) == ("cause", role)
+    assert answer.findings[0].reason == first
 
 
 def test_a_pod_that_fails_does_not_lead_to_the_refusal_of_another():

@@ -119,7 +119,7 @@ def test_any_of_several_crashing_pods_explains_their_service(asked):
 
 
 def test_the_note_about_a_service_name_is_about_the_stateful_set():
-    answer = ask("shop", workload("StatefulSet", "db", serviceName="web"), app())
+    answer = ask("shop", workload("StatefulSet", "db", serviceName="web", replicas=2), app())
     assert answer.notes == ("statefulset/db: its serviceName, service/web, is not headless",)
 
 

@@ -1,6 +1,7 @@
 """Each finding has its kind of evidence, and a guess is never given as the cause."""
 
 import re
+from functools import partial
 
 import pytest
 
@@ -15,6 +16,7 @@ from tests.diagnosis.memory import (
     crashed,
     env,
     event,
+    ingress,
     mounting,
     obj,
     pod,
@@ -47,7 +49,6 @@ GUESSES = {
     "no_program": crashed(NOT_FOUND),
     "unexpanded": crashed("FATAL licence expired", env=env(A="$(LATE)", LATE="1")),
     "sub_path": [crashed("FATAL licence expired", **mounting(mount={"subPath": "x"})), cases.FILES],
-    "blamed_setting": crashed("FATAL the production licence expired", env=env(STAGE="production")),
     "secret_encoding": [crashed("invalid licence", env=env(NOTE=("secret", "db", "a"))), secret("db", a="hunter\n")],
     "seccomp": crashed(f"[Note] INFO {DENIED}\nFATAL licence expired"),
     "file_permission": crashed([(60, "/etc/motd: Permission denied"), (6, "FATAL licence expired")]),
@@ -103,13 +104,17 @@ def test_a_controllers_warning_is_history_once_it_has_made_progress(age, is_curr
     assert (answer.findings[0].rule == "obstacle_reported") == is_current
 
 
-@pytest.mark.parametrize(
-    ("change", "is_cause"),
-    [({"containers": [{"name": "main", "image": "web", "command": ["new"]}]}, True), ({"hostname": "x"}, False)],
-)
-def test_a_rollout_is_the_cause_only_if_it_changed_what_fails(change, is_cause):
-    finding = ask(rollout(crashed, **change)).findings[0]
-    assert (finding if is_cause else finding.possible_cause).rule == "rollout_broke_it"
+@pytest.mark.parametrize("asked", [0, 3], ids=["deployment", "pod"])
+def test_what_a_rollout_changed_is_a_fact_below_the_programs_error(asked):
+    objects = rollout(partial(crashed, "fatal: no"), containers=[{"name": "main", "image": "web", "args": ["new"]}])
+    answer = ask(objects.pop(asked), objects)
+    assert [(each.role, each.possible_cause) for each in answer.findings] == [("symptom", None)]
+    assert answer.text().index("| fatal: no") < answer.text().index("changed since: containers[main].args")
+
+
+def test_a_silent_crash_gets_no_guess_from_what_is_merely_near():
+    [finding] = ask(crashed(env=env(TRACING_HOST="tracing"))).findings
+    assert (finding.role, finding.possible_cause) == ("symptom", None)
 
 
 def test_an_autoscaler_at_its_maximum_is_a_finding_only_for_its_workload():
@@ -183,8 +188,35 @@ def test_a_mount_point_is_not_called_missing_from_its_own_volume():
 
 
 def test_a_rejected_value_may_be_right_for_another_version_of_the_image():
-    [finding] = ask(crashed("invalid database: postgresql", env=env(TYPE="postgresql"))).findings
-    assert "or use a version of the image that accepts it" in finding.advice
+    answer = ask(crashed("invalid database: postgresql", env=env(TYPE="postgresql")))
+    assert [(each.role, each.field, each.possible_cause) for each in answer.findings] == [("symptom", "", None)]
+    assert answer.notes[0].endswith("names variable TYPE: either that is wrong, or the image web does not support it")
+
+
+@pytest.mark.parametrize(
+    ("line", "container", "field", "words"),
+    [
+        (
+            'exec: "--debug": executable file not found in $PATH',
+            {"args": ["--debug"]},
+            "args",
+            "replace the image's CMD",
+        ),
+        ("exec /start.sh: no such file or directory", {}, "image", "(CRLF) or names an interpreter"),
+        ('exec: "/start.sh": no such file or directory', {"command": ["/start.sh"]}, "command", "no such program"),
+    ],
+)
+def test_a_program_that_does_not_start_is_not_always_missing(line, container, field, words):
+    [finding] = ask(crashed(line, **container)).findings
+    assert finding.field == f"spec.containers[0].{field}"
+    assert words in finding.cause
+
+
+@pytest.mark.parametrize(("code", "is_refuted"), [(200, True), (400, False)])
+def test_a_guess_does_not_keep_the_request_from_being_sent_and_the_answer_tests_it(code, is_refuted):
+    answer = ask("http://shop.test/", ingress(), app("web", 8443, extra={"sockets": [8443]}), send=True, code=code)
+    assert answer.hops[-1].name == "request"
+    assert ("BackendProtocolMismatch" not in answer.text()) == is_refuted
 
 
 @pytest.mark.parametrize(

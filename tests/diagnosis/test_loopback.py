@@ -67,5 +67,5 @@ async def test_the_request_names_the_host_and_returns_the_status():
 
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
         url = Url.parse(f"http://shop.test:{server.sockets[0].getsockname()[1]}/cart")
-        assert await requests._get(url, "127.0.0.1") == 502
+        assert await requests._get(url, "127.0.0.1") == (502, {})
     assert heads[0].startswith(b"GET /cart HTTP/1.1\r\nHost: shop.test\r\n")

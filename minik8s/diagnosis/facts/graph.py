@@ -142,10 +142,12 @@ class Vertex:
         The pod that was asked about stands for its group, so that its faults explain the symptoms in front of it.
         """
         groups: dict[object, list[Object]] = {}
+        warned = self.facts.warning_reasons(self.namespace) if self.namespace else {}
         for pod in sorted(pods, key=lambda each: (each["metadata"].get("creationTimestamp", ""), meta.name(each))):
             node = pod["spec"].get("nodeName")
             is_cut_off = not self.facts.stopped.keys().isdisjoint((node, f"kubelet-{node}"))
-            groups.setdefault((podspec.signature(pod), is_cut_off), []).append(pod)
+            warnings = warned.get(meta.uid(pod)) if meta.condition_is_true(pod, "Ready") else None
+            groups.setdefault((podspec.signature(pod), is_cut_off, warnings), []).append(pod)
         if omitted := len(list(groups)[FAN_OUT:]):
             self.facts.skip(f"{wording.count(omitted, 'more group')} of the pods of {self.ref}")
         edges = []

@@ -10,6 +10,8 @@ from minik8s.apimachinery.meta import Object
 _NEAR_MISSES = 3
 #: How alike, from 0 to 1, a label must be to count as a misspelling.
 _SIMILAR = 0.6
+#: A slip costs less than this share of one label's score.
+_SLIP = 0.45
 
 
 def _compare(selector: dict[str, str], labels: dict[str, str]) -> tuple[float, str]:
@@ -52,3 +54,8 @@ def nearest(selector: dict[str, str], pods: Iterable[Object]) -> list[NearMiss]:
             misses.setdefault(difference, (score, pod))
     best = max((score for score, _ in misses.values()), default=0)
     return [NearMiss(pod, difference) for difference, (score, pod) in misses.items() if score == best][:_NEAR_MISSES]
+
+
+def is_misspelt(selector: dict[str, str], labels: dict[str, str]) -> bool:
+    """Return whether a selector would match labels but for a slip. One for another application does not."""
+    return bool(selector) and _compare(selector, labels)[0] >= 1 - _SLIP / len(selector)

@@ -30,6 +30,7 @@ _COMMANDS = tuple(
 )
 _HOST_VARIABLE = re.compile(r"(.*?)(HOST|HOSTNAME|ADDR|ADDRESS|SERVER|SERVICE|ENDPOINT|UPSTREAM|BACKEND|URL)")
 _OWN_VARIABLE = re.compile(r"LISTEN|BIND|ADVERTISE|PUBLIC|EXTERNAL|^HOST(NAME)?$|^SERVICE$")
+_SWITCH = re.compile(r"(?i)true|false|yes|no|on|off|(en|dis)abled?|none|null|auto")
 _VARIABLE = re.compile(r"\$[({]?([A-Za-z_]\w*)[)}]?")
 _MOST_ADDRESSES = 12
 #: A database client's host, and a host with its port in a flag or in a line of a configuration file.
@@ -158,7 +159,7 @@ def of_variables(variables: Mapping[str, str], container: str) -> Iterator[Addre
     for name, raw in variables.items():
         value = _expand(raw, variables)
         source = f"variable {name} of container {container}"
-        if _OWN_VARIABLE.search(name):
+        if _OWN_VARIABLE.search(name) or _SWITCH.fullmatch(value):
             continue
         yield from (_address(match, source)._replace(variable=name) for match in _URL.finditer(value))
         role = _HOST_VARIABLE.fullmatch(name.upper())

@@ -70,7 +70,7 @@ def services_in_front(vertex: Vertex, pod_labels: dict[str, str]) -> list[Edge]:
     chosen = []
     for service in vertex.facts.all("Service", vertex.namespace):
         selector = service["spec"].get("selector") or {}
-        is_meant = meta.name(service) == vertex.name or bool(labels.nearest(selector, [pod]))
+        is_meant = meta.name(service) == vertex.name or labels.is_misspelt(selector, pod_labels)
         if selects(service, pod) or (is_meant and Backends.at(vertex.facts, service).pods == []):
             chosen.append(service)
     return vertex.to(chosen, Relation.EXPOSED)

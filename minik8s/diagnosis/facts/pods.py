@@ -149,7 +149,7 @@ class Pod(Vertex):
     def edges(self) -> Iterator[Edge]:
         yield from map(Edge, self.containers)
         yield from self.to_components(f"kubelet-{self.node}", self.node)
-        if not self.node:
+        if not self.node and self.spec.get("schedulerName", "default-scheduler") == "default-scheduler":
             yield Edge(Component.named(self.facts, "scheduler"))
         if podspec.is_active(self.obj):
             yield from self.to(map(self.facts.get, [*podspec.claims(self.obj), *self._device_claims()]))

@@ -83,8 +83,8 @@ async def _connect(address: str, port: int) -> str:
     return ""
 
 
-async def _get(url: Url, address: str) -> int:
-    """Send a GET without credentials to an address, and return the status code. Raises HttpError."""
+async def _get(url: Url, address: str) -> tuple[int, dict[str, str]]:
+    """Send a GET without credentials to an address, and return the status code and the headers. Raises HttpError."""
     context = None
     if url.scheme == "https":  # the certificate has been checked in its Secret, and may well be self-signed
         context = unverified.context()
@@ -93,7 +93,7 @@ async def _get(url: Url, address: str) -> int:
         httpstream.Location(address, url.port, context, url.host), "GET", url.path, headers
     )
     response.close()
-    return response.status
+    return response.status, response.headers
 
 
 class Request(Vertex):
@@ -327,6 +327,12 @@ class Answer(Vertex):
         self.url = url
         self.target = target
         self.route = route
+        self.headers: dict[str, str] = {}
+
+    @property
+    def location(self) -> str:
+        """Where the answer redirects to, or an empty string."""
+        return self.headers.get("location", "")[:200] if self.outcome in (301, 302, 303, 307, 308) else ""
 
     @property
     def outcome(self) -> int | str:
@@ -337,7 +343,8 @@ class Answer(Vertex):
         url = self.url
         if isinstance(self.target, str):
             try:
-                return await wait.within(_get(url, self.target), _TIMEOUT)
+                code, self.headers = await wait.within(_get(url, self.target), _TIMEOUT)
+                return code
             except (httpstream.HttpError, TimeoutError) as error:
                 return str(error) or "timed out"
         if url.scheme not in ("", "http", "https") or ".." in unquote(url.path).partition("?")[0].split("/"):
@@ -356,4 +363,5 @@ class Answer(Vertex):
         if isinstance(self.outcome, str):
             yield Hop("request", None, "unchecked", f"the application's answer: {self.outcome}")
         else:
-            yield Hop("request", None, "ok", f"{self.target} answers GET {self.url.path} with {self.outcome}")
+            onward = self.location and f", a redirect to {self.location}"
+            yield Hop("request", None, "ok", f"{self.target} answers GET {self.url.path} with {self.outcome}{onward}")

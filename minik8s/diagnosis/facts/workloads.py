@@ -148,7 +148,7 @@ class Workload(Vertex):
 
     def links(self) -> Iterator[Link]:
         for field, kind in (("priorityClassName", "PriorityClass"), ("runtimeClassName", "RuntimeClass")):
-            if self.refusal and (name := self.spec["template"]["spec"].get(field)):
+            if kind in (self.refusal or {}).get("message", "") and (name := self.spec["template"]["spec"].get(field)):
                 yield Link(ref_to(kind, name), f"{field} names", f"spec.template.spec.{field}")
 
     def children(self) -> Iterator[Edge]:
@@ -281,14 +281,24 @@ class CronJob(Vertex):
         zone = self.spec.get("timeZone")
         return cron.Schedule(self.spec["schedule"], cron.load_zone(zone) if zone else UTC).next_after(after)
 
+    @property
+    def stuck(self) -> list[tuple[Object, list[podspec.Change]]]:
+        """Its Jobs that block the others without a ready pod, with what has changed in its template since."""
+        spec = podspec.from_template(self.obj)["spec"]
+        stuck = []
+        for job in self.jobs if self.spec.get("concurrencyPolicy") == "Forbid" else ():
+            changes = [each for each in podspec.changes(job["spec"]["template"]["spec"], spec) if each.after]
+            is_idle = Ref.from_object(job) in self.active and not (job.get("status") or {}).get("ready")
+            stuck += [(job, changes)] if changes and is_idle and not self._is_starting(job) else []
+        return stuck
+
     def edges(self) -> Iterator[Edge]:
         yield from self.to_components("controllers")
-        young = meta.format_time(self.facts.now - _STARTING_SECONDS)
-        is_starting = [job for job in self.jobs if job["metadata"]["creationTimestamp"] > young and self._is_open(job)]
-        yield from self.to([job for job in self.jobs if job not in is_starting][-1:])
+        yield from self.to([job for job in self.jobs if not (self.stuck or self._is_starting(job))][-1:])
 
-    def _is_open(self, job: Object) -> bool:
-        return not is_settled(job) and not (job.get("status") or {}).get("failed")
+    def _is_starting(self, job: Object) -> bool:
+        is_young = job["metadata"]["creationTimestamp"] > meta.format_time(self.facts.now - _STARTING_SECONDS)
+        return is_young and not is_settled(job) and not (job.get("status") or {}).get("failed")
 
     def summary(self) -> str:
         last = self.status.get("lastScheduleTime")

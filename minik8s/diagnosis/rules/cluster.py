@@ -6,11 +6,11 @@ from minik8s.diagnosis.facts.access import Api
 from minik8s.diagnosis.facts.cluster import CLAIM_PROTECTION, CRD_CLEANUP, Deleted, Node, Other
 from minik8s.diagnosis.facts.federation import Federated
 from minik8s.diagnosis.facts.gateways import Gateway, HTTPRoute
-from minik8s.diagnosis.facts.graph import Component, Vertex
+from minik8s.diagnosis.facts.graph import Component, Vertex, class_of
 from minik8s.diagnosis.facts.network import Service
 from minik8s.diagnosis.facts.pods import Pod, Stage
 from minik8s.diagnosis.facts.storage import Claim
-from minik8s.diagnosis.facts.workloads import Autoscaler, Workload
+from minik8s.diagnosis.facts.workloads import Autoscaler, Workload, is_settled
 from minik8s.diagnosis.reader import event_time, last_event
 from minik8s.diagnosis.rules.evidence import RECORDED, Seen, firm_if, seen
 from minik8s.diagnosis.rules.table import (
@@ -80,10 +80,11 @@ _ADVICE = {
 }
 _BAD_PHASES = ("failed", "error", "pending", "degraded", "lost")
 #: An older Warning is taken for history.
-_RECENT_SECONDS = 300.0
-_WARNINGS_SHOWN = 4
+RECENT_SECONDS = 300.0
 #: Warnings that the findings about an object's state cover, in whatever words.
 _COVERED = ("BackOff", "Failed", "FailedCreate", "FailedScheduling", "Unhealthy", "Evicted", "BackoffLimitExceeded")
+#: Warnings of an ordinary start, which an object has got over once it works.
+_PASSING = (*_COVERED, "FailedMount", "FailedBinding", "FailedGetResourceMetric", "FailedComputeMetricsReplicas")
 #: The reasons with which a controller says what keeps an object from its desired state.
 _OBSTACLES = (
     "ClaimMisbound",
@@ -106,7 +107,11 @@ _KNOWN_CONDITIONS = (*_PRESSURES, "Initialized", "PodReadyToStartContainers", "P
 @cause("{missing.kind}NotFound")
 @says("{link.use} {missing}, which does not exist in namespace {home}", "{link.use} {missing}, which does not exist")
 @shows_near_miss
+@advises(
+    "{is_leftover:if}Correct the name, or create the Service. If its server is uninstalled: mk8s delete {obj:args}"
+)
 @advises("Correct the name, or create the {missing.kind}.")
+@risky
 def dangling_link(it: Vertex) -> Seen:
     """A field names an object that does not exist. One with a similar name, or in another namespace, is suggested."""
     for link in it.links():
@@ -115,6 +120,7 @@ def dangling_link(it: Vertex) -> Seen:
             near = it.facts.near_miss(link.ref, it.ref)
             edge = (it.ref, link.ref) if link.hop else (None, None)
             values = {"link": link, "missing": link.ref, "home": home, **near}
+            values["is_leftover"] = isinstance(it, access.Webhook) or it.ref.kind == "APIService"
             yield seen(firm_if(link.is_vital), field=link.field, hop=link.hop, edge=edge, **values)
 
 
@@ -164,7 +170,7 @@ def status_lags(it: Other | Gateway) -> Seen:
 def last_event_warns(it: Other) -> Seen:
     """The last event of an object without conditions is a recent Warning."""
     warning = last_event(it.facts.warnings(it.obj))
-    is_recent = warning and event_time(warning) >= meta.format_time(it.facts.now - _RECENT_SECONDS)
+    is_recent = warning and event_time(warning) >= meta.format_time(it.facts.now - RECENT_SECONDS)
     has_verdict = any(status.is_good(condition) is not None for condition in status.conditions(it.obj))
     if warning and is_recent and not has_verdict and it.facts.events(it.obj)[-1:] == [warning]:
         yield seen(reason=warning.get("reason", "Warning"), message=warning.get("message"))
@@ -172,16 +178,25 @@ def last_event_warns(it: Other) -> Seen:
 
 @note("Warning {reason} at {time} ({times} times): {message}", "Warning {reason} at {time}: {message}", echo=True)
 def warning_events(it: Vertex) -> Seen:
-    """An object has Warning events that no finding covers. A survey leaves out old ones, and a ready pod's first."""
-    oldest = meta.format_time(it.facts.now - _RECENT_SECONDS) if it.facts.is_survey else ""
-    if it.facts.is_survey and it.ref.kind == "Pod" and meta.condition_is_true(it.obj, "Ready"):
-        oldest = max(oldest, (meta.get_condition(it.obj, "Ready") or {}).get("lastTransitionTime") or "")
+    """An object has Warning events that no finding covers, and that it has not got over. A survey omits old ones."""
+    oldest = meta.format_time(it.facts.now - RECENT_SECONDS) if it.facts.is_survey else ""
     events = it.facts.warnings(it.obj) if it.is_whole else []
-    latest = {event.get("reason", ""): event for event in events if not oldest or event_time(event) > oldest}
-    for reason, event in list(latest.items())[-_WARNINGS_SHOWN:]:
-        times = event["count"] if event.get("count", 1) > 1 else None
-        time = event_time(event) or "an unknown time"
-        yield seen(reason=reason, time=time, times=times, message=event.get("message"), is_covered=reason in _COVERED)
+    for reason, event in {event.get("reason", ""): event for event in events}.items():
+        time = event_time(event)
+        if time >= oldest and not (reason in _PASSING and _has_recovered(it.obj, time)):
+            times = event["count"] if event.get("count", 1) > 1 else None
+            values = {"message": event.get("message"), "is_covered": reason in _COVERED}
+            yield seen(reason=reason, time=time or "an unknown time", times=times, **values)
+
+
+def _has_recovered(obj: meta.Object, time: str) -> bool:
+    """Return whether a pod has become ready since a time, or another object has reached its desired state."""
+    if obj["kind"] == "Pod" and meta.condition_is_true(obj, "Ready"):
+        return time <= ((meta.get_condition(obj, "Ready") or {}).get("lastTransitionTime") or "")
+    if issubclass(class_of(obj["apiVersion"], obj["kind"]), Workload):
+        return is_settled(obj)
+    is_done = status.mapping(obj.get("status")).get("phase") in ("Succeeded", "Bound")
+    return is_done or (obj["kind"] == "HorizontalPodAutoscaler" and meta.condition_is_true(obj, "ScalingActive"))
 
 
 @refinement(RECORDED, "{reason}")
@@ -200,7 +215,7 @@ def obstacle_reported(it: Pod | Workload | Claim | Service) -> Seen:
     events = it.facts.events(it.obj) if is_held else []
     event = last_event(events, *_OBSTACLES)
     progress = [event_time(each) for each in events if each.get("type") == "Normal"]
-    is_current = event and event_time(event) >= max([meta.format_time(it.facts.now - _RECENT_SECONDS), *progress])
+    is_current = event and event_time(event) >= max([meta.format_time(it.facts.now - RECENT_SECONDS), *progress])
     # A claim that waits for a volume is compared with those that exist.
     if event and is_current and not (isinstance(it, Claim) and event["reason"] == "FailedBinding"):
         component = (event.get("source") or {}).get("component") or event.get("reportingComponent") or "a controller"

@@ -202,7 +202,7 @@ def ran_too_early(it: Container) -> Seen:
 def restarted_before(it: Container) -> Seen:
     """The container has restarted, and has recovered."""
     if it.restarts and it.ended and not it.has_exited:
-        yield seen(is_by_node=it.ended_by is EndedBy.NODE)
+        yield seen(HINT, is_by_node=it.ended_by is EndedBy.NODE)
 
 
 # -- resources --------------------------------------------------------------------------------------------------------
@@ -236,12 +236,9 @@ def changed_by_admission(it: Container) -> Seen:
     lowered = [change for change in changes if change.field == _MEMORY_LIMIT and it.is_oom_killed]
     named = [each for each in changes if it.line_naming(each.after or each.before)]
     blamed = [each for each in changes if each.field == "image" or each in named]
-    if changes and (lowered or blamed or not it.is_oom_killed):
-        mutators = access.mutators(it.facts, it.namespace)
+    if lowered or blamed:
         basis = RECORDED if lowered or it.state is State.BLOCKED else inferred_if(named)
-        yield seen(
-            firm_if(lowered or blamed, HINT), basis=basis, changes=lowered or blamed or changes, mutators=mutators
-        )
+        yield seen(basis=basis, changes=lowered or blamed, mutators=access.mutators(it.facts, it.namespace))
 
 
 @refinement(RECORDED, "OOMKilled")

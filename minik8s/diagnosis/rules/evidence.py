@@ -11,7 +11,7 @@ class Weight(enum.Enum):
     FIRM = 0
     #: If a symptom is known to depend on it, or if the user asks about an object that it names.
     SUSPECT = 1
-    #: Never. It is a possible cause of a symptom that nothing else explains.
+    #: Never, nor does it explain anything. A survey notes it only beside a failure.
     HINT = 2
 
 

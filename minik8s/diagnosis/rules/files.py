@@ -8,9 +8,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis.facts import logs, machine, podspec
 from minik8s.diagnosis.facts.containers import Container, State
 from minik8s.diagnosis.model import Ref
-from minik8s.diagnosis.rules.evidence import HINT, INFERRED, RECORDED, Seen, inferred_if, seen
+from minik8s.diagnosis.rules.evidence import HINT, INFERRED, Seen, inferred_if, seen
 from minik8s.diagnosis.rules.programs import TOKEN_DIRECTORY, spec_weight
-from minik8s.diagnosis.rules.table import UNKNOWN, advises, refinement, risky, says, shows
+from minik8s.diagnosis.rules.table import UNKNOWN, advises, note, refinement, risky, says, shows
 
 _EXEC = re.compile(r"\bexec[: ]")
 #: dash names a file in this form only when it runs it.
@@ -210,15 +210,27 @@ def mounted_file(it: Container) -> Seen:
 
 
 @refinement(INFERRED)
+@says("args replace the image's CMD, and the image has no ENTRYPOINT, so {flag:quoted} is taken as the program")
+@says(
+    "{present} exists, but what runs it does not: either its #! line has Windows line endings (CRLF) or names an "
+    "interpreter that the image lacks, or it is a binary for another C library"
+)
 @says("the image has no such program, or lacks its interpreter or libraries")
+@advises("{flag:if}Name the program in command, or as the first of args.")
+@advises("{present:if}Look at the file's first line in the image, and at what it is linked against.")
 @advises("Correct the command, or use an image that has the program.")
 def no_program(it: Container) -> Seen:
-    """The image lacks the program."""
+    """The image lacks the program or its interpreter, or an argument has taken the program's place."""
     line = it.line(_NOT_FOUND)
     is_run = _EXEC.search(line) or re.search("(:|command) not found", line)
     if is_run and not it.config.mount_of(logs.last_path(line)):
         is_by_shell = it.ended.get("exitCode") == 127 or re.search(r"\bexec[: ]|sh: |line \d+: |command not", line)
-        yield seen(basis=inferred_if(is_by_shell), field="command", log=[line])
+        first = "" if it.spec.get("command") else "".join(it.command[:1])
+        flag = first.startswith("-") and f'"{first}"' in line.replace("\\", "") and first
+        # A runtime quotes the name of a program that it does not find, and not of one that the kernel refuses.
+        present = re.match(r"exec (/\S+): no such file", line)
+        field = "args" if first else "command" if it.command else "image"
+        yield seen(basis=inferred_if(is_by_shell), field=field, flag=flag, present=present and present[1], log=[line])
 
 
 def _describe_mounts(container: Object) -> list[str]:
@@ -310,10 +322,7 @@ def _file_system_of(it: Container, pod: Object) -> tuple[str, str] | None:
     return (info["bootID"], info.get("machineID", "")) if info.get("bootID") else None
 
 
-@refinement(RECORDED, "SharedHostPath")
-@says("it shares the hostPath {path} with {others} on {other_nodes}, which is the same machine as {node}")
-@shows("on separate machines, each node would have a {path} of its own")
-@advises("Unless extraMounts already maps it to a directory for each node, do that, or use a claim or an emptyDir.")
+@note("it shares the hostPath {path} with {others} on {other_nodes}, which is the same machine as {node}")
 def shared_host_path(it: Container) -> Seen:
     """Pods on two nodes of one machine write to the same hostPath."""
     node = it.obj["spec"].get("nodeName")
@@ -330,5 +339,4 @@ def shared_host_path(it: Container) -> Seen:
         # A path that the machine lacks is a directory of each node's own.
         if others and not machine.lacks_path(it.facts, path):
             nodes = [pod["spec"]["nodeName"] for pod in others]
-            field = "volumeMounts"
-            yield seen(HINT, field=field, path=path, others=others, node=node, other_nodes=nodes)
+            yield seen(HINT, path=path, others=others, node=node, other_nodes=nodes)

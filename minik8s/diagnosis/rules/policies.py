@@ -95,12 +95,14 @@ def rules_ignored(it: NetworkPolicy) -> Seen:
 @advises("{homes:if}Correct the labels. For pods of another namespace, add a namespaceSelector to the same entry.")
 @advises("Label the namespace, or select it by the label kubernetes.io/metadata.name.")
 def idle_peer(it: NetworkPolicy) -> Seen:
-    """An entry of a NetworkPolicy that was asked about matches no namespace or no pod."""
-    if not it.is_asked_about or not (namespaces := it.facts.namespaces()) or not it.facts.all("Pod"):
+    """An entry of a NetworkPolicy matches no namespace, or, if the policy was asked about, no pod."""
+    is_wanted = it.is_asked_about or "namespaceSelector" in str(it.spec)
+    if not is_wanted or not (namespaces := it.facts.namespaces()):
         return
+    listed = it.facts.all("Pod") if it.is_asked_about else []
     controllers = stand_ins(it.facts)
     known = standins.with_namespaces(namespaces, controllers)
-    all_pods = [*it.facts.all("Pod"), policies.dns_server().pod or {}]
+    all_pods = [*listed, policies.dns_server().pod or {}]
     all_pods += [{"metadata": {"namespace": each.namespace, "labels": each.labels}} for each in controllers]
     for field, _, peer in (*policies.peers([it.obj], INGRESS), *policies.peers([it.obj], EGRESS)):
         spaces = from_label_selector(peer.get("namespaceSelector"))
@@ -109,5 +111,5 @@ def idle_peer(it: NetworkPolicy) -> Seen:
         if "namespaceSelector" in peer:
             homes = [name for name in known if spaces.matches(known[name])]
         has_pod = pods.empty or any(meta.namespace(pod) in homes and pods.matches(meta.labels(pod)) for pod in all_pods)
-        if not (homes and has_pod) and not peer.get("ipBlock"):
+        if not (homes and (has_pod or not listed)) and not peer.get("ipBlock"):
             yield seen(SUSPECT, field=field, homes=homes, pods=str(pods), spaces=str(spaces))

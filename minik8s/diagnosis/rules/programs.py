@@ -5,11 +5,13 @@ import itertools
 import posixpath
 import re
 
+from minik8s.api.endedby import EndedBy
 from minik8s.apimachinery import meta
 from minik8s.diagnosis import wording
-from minik8s.diagnosis.facts import calls, logs, network, podspec
+from minik8s.diagnosis.facts import access, calls, logs, names, network, podspec, workloads
 from minik8s.diagnosis.facts.configuration import Variable
 from minik8s.diagnosis.facts.containers import Container, State
+from minik8s.diagnosis.facts.storage import Claim
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.rules.evidence import (
     HINT,
@@ -23,7 +25,7 @@ from minik8s.diagnosis.rules.evidence import (
     inferred_if,
     seen,
 )
-from minik8s.diagnosis.rules.table import advises, cause, note, refinement, says, shows, shows_near_miss
+from minik8s.diagnosis.rules.table import advises, cause, note, refinement, risky, says, shows, shows_near_miss
 
 SHELLS = ("sh", "bash", "ash", "dash", "zsh")
 TOKEN_DIRECTORY = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -37,6 +39,9 @@ _NOT_VARIABLES = ("ERR_", "ER_", "E_", "CAP_", "NET_ADMIN", "NET_RAW", "SYS_")
 _READ_AT_START = {"configmaps": "ConfigMap", "secrets": "Secret", "services": "Service"}
 _NOT_FOUND = rf'({"|".join(_READ_AT_START)}) \\?"([a-z0-9.-]+)\\?" not found'
 _ONE_APPLY_SECONDS = 3
+#: The kubelet has renewed a pod's token after this time.
+_TOKEN_SECONDS = 3600
+_LOCKED = r"(can.?t|cannot|could not|unable to|failed to) (\w+ ){0,3}f?lock\b|\block(ed)?\b.*(held|another|unavailable)"
 _IN_A_SHELL = 'Run the command in a shell: ["sh", "-c", "..."]'
 _RESTART = "then restart the pods (mk8s rollout restart)."
 
@@ -67,7 +72,7 @@ def carriage_returns(it: Container) -> Seen:
     paths = [path for word in it.command for path in logs.PATH.findall(word)] if it.lines else []
     scripts = [path for path in paths if path.endswith(".sh") or it.config.content(path).startswith("#!")]
     script = next((path for path in scripts if "\r\n" in it.config.content(path)[:200]), "")
-    if (line := it.line(r"\^M|\\r['\":]")) or script:
+    if (line := it.line(r"\^M|\\r['\":]|#! line ends in a carriage return")) or script:
         yield seen(basis=RECORDED if script else INFERRED, script=script or "the script", log=[line])
 
 
@@ -313,6 +318,74 @@ def untrusted_server(it: Container) -> Seen:
         yield seen(log=[line])
 
 
+def _is_unanswered(line: str) -> bool:
+    return logs.is_network_error(line) or bool(logs.is_timeout(line))
+
+
+@refinement(INFERRED, proximate=True)
+@says("it cannot reach {address}, which is no Service of the cluster; the address is in {address.source}")
+@advises("Check that address, and that whatever has it runs and can be reached from the nodes.")
+def outside_unreachable(it: Container) -> Seen:
+    """A network error names a configured address outside the cluster."""
+    for line in filter(_is_unanswered, reversed(it.errors)):
+        for address in (each for each in it.addresses if each.host in line and not names.is_local(each.host)):
+            if not calls.resolve(it.facts, address.host, it.namespace):
+                yield seen(address=address, log=[line])
+
+
+@refinement(RECORDED, proximate=True)
+@says("{is_shell:if}a shell without input ends at once")
+@says("{is_background:if}the command puts its program in the background and ends, which ends the container")
+@says("exit code 0 means that the command finished, but restartPolicy Always expects it to keep running")
+@advises("Run a command that stays in the foreground, or use a Job for work that ends.")
+def command_ends(it: Container) -> Seen:
+    """The command finishes, where it is expected to keep running."""
+    is_own_exit = it.ended_by in (None, EndedBy.PROGRAM) and not it.probe
+    if it.state is State.CRASHING and it.ended.get("exitCode") == 0 and is_own_exit:
+        is_shell = len(it.command) == 1 and posixpath.basename(it.command[0]) in SHELLS
+        is_background = "".join(it.command).rstrip().endswith("&")
+        basis = POSSIBLE if it.errors and not is_background else RECORDED
+        yield seen(basis=basis, field="command", is_shell=is_shell, is_background=is_background)
+
+
+@refinement(INFERRED)
+@says("it cannot get a lock, and {holder}, which runs, mounts {claim} too")
+@shows("{deployment:if}the rollout keeps the old pod until the new one is ready")
+@advises(
+    "Let the old pod go first: mk8s patch {deployment:args} "
+    """-p '{{"spec":{{"strategy":{{"type":"Recreate","rollingUpdate":null}}}}}}'"""
+)
+@advises("Run only one pod on the claim, or give each pod its own, as a StatefulSet's volumeClaimTemplates do.")
+@risky
+def lock_held(it: Container) -> Seen:
+    """The program fails to lock something, and a ready pod mounts one of its claims."""
+    line = it.line(_LOCKED) if it.state is not State.FINE else ""
+    for claim in it.config.claims if line and not logs.is_local_error(line) else ():
+        others = [pod for pod in Claim.at(it.facts, claim).users if meta.name(pod) != it.ref.name]
+        if holder := next((pod for pod in others if meta.condition_is_true(pod, "Ready")), None):
+            owner = it.facts.controller(it.obj, "ReplicaSet")
+            older = owner and workloads.serving_predecessor(it.facts, owner)
+            deployment = (
+                it.facts.controller(older, "Deployment") if older and meta.is_controlled_by(holder, older) else None
+            )
+            is_single = deployment and deployment["spec"].get("replicas", 1) == 1
+            yield seen(holder=holder, claim=claim, deployment=is_single and deployment, log=[line])
+
+
+@refinement(INFERRED, "StaleToken")
+@says("{account} was created again at {created}, after the pod, whose token is still for the deleted one")
+@advises("{is_owned:if}Replace the pod, so that it gets a new token: mk8s delete {obj:args}", "Create the pod again.")
+@risky
+def account_recreated(it: Container) -> Seen:
+    """The program is not authorized, and its ServiceAccount is newer than its pod's token can be."""
+    line = it.line(r"unauthori[sz]ed|\b401\b|provide credentials") if it.config.mount_of(TOKEN_DIRECTORY) else ""
+    if line and (account := it.facts.get(access.account_of(it.obj))):
+        created = account["metadata"]["creationTimestamp"]
+        if created > max(it.obj["metadata"]["creationTimestamp"], meta.format_time(it.facts.now - _TOKEN_SECONDS)):
+            basis = inferred_if(not it.config.credentials or it.line("kubernetes|k8s|lease|api.?server"))
+            yield seen(basis=basis, account=account, created=created, is_owned=meta.controller_of(it.obj), log=[line])
+
+
 # -- variables --------------------------------------------------------------------------------------------------------
 
 
@@ -457,3 +530,17 @@ def stale_configuration(it: Container) -> Seen:
         yield seen(
             SUSPECT, basis=inferred_if(is_refused), target=reference.target, reference=reference, changed=changed
         )
+
+
+@note(
+    "the error of container {it.name} names {variable}: either that is wrong, or the image "
+    "{it.spec[image]} does not support it"
+)
+def named_setting(it: Container) -> Seen:
+    """A failing program's error has the name or the value of one of its variables. That blames neither."""
+    errors = " ".join(itertools.filterfalse(_is_unanswered, it.errors)) if it.state is not State.FINE else ""
+    for variable in it.config.variables.values() if errors else ():
+        is_telling = len(variable.value) >= logs.TELLING_LENGTH and not variable.is_secret
+        words = [variable.name, *([variable.value] if is_telling and variable not in it.config.credentials else ())]
+        if any(re.search(rf"(?<![\w/.-]){re.escape(word)}(?![\w/-])", errors) for word in words):
+            yield seen(variable=variable)

@@ -118,7 +118,7 @@ def request_limits(it: Ingress) -> Seen:
     """An annotation limits the requests that an Ingress takes."""
     for key, value in meta.annotations(it.obj).items():
         if key.startswith(NGINX) and _LIMITS.search(key):
-            yield seen(key=key, value=value)
+            yield seen(HINT, key=key, value=value)
 
 
 @cause("{defect.reason}", hop="certificate")
@@ -370,3 +370,21 @@ def bad_answer(it: Answer) -> Seen:
         yield seen(reason="ErrorResponse", code=it.outcome, is_guarded=it.outcome == 401)
     elif isinstance(it.outcome, str) and it.route:
         yield seen(reason="NoAnswer")
+
+
+@cause("RedirectLoop", hop="request")
+@says("the answer is a redirect to {it.location}, which is the same URL again")
+@shows("{is_offloaded:if}the route ends TLS, so the application gets plain HTTP")
+@advises(
+    "{is_offloaded:if}Switch off the application's redirect to HTTPS; or send to its TLS port, with the annotation "
+    + NGINX
+    + "backend-protocol: HTTPS.",
+    "See in the application's log and settings why it redirects.",
+)
+def redirect_loop(it: Answer) -> Seen:
+    """The one GET is redirected to itself, and gets no cookie that would change the next answer."""
+    same = (str(it.url), str(it.url._replace(port=0)), it.url.path)
+    if it.route and it.location in same and "set-cookie" not in it.headers:
+        owner = it.route.owner
+        is_plain = owner["kind"] == "Ingress" and f"{NGINX}backend-protocol" not in meta.annotations(owner)
+        yield seen(obj=owner, is_offloaded=is_plain and it.location.startswith("https:"))

@@ -6,6 +6,8 @@ from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.rules.evidence import SUSPECT, Seen, Weight, firm_if, seen
 from minik8s.diagnosis.rules.table import advises, cause, risky, says, shows
 
+_UNCLAIM = """-p '{{"spec":{{"claimRef":null}}}}'"""
+
 
 def _weight(it: Claim) -> Weight:
     """A claim that none of the namespace's pods uses harms nothing."""
@@ -26,16 +28,24 @@ def claim_lost(it: Claim) -> Seen:
 @says("no volume of the class {it.class_name} fits, and nothing provisions that class")
 @says("it has no storage class, and no existing volume fits")
 @shows("{comparison:each}")
+@advises("To use the data of the deleted claim again, remove the claimRef: mk8s patch {released[0]:args} " + _UNCLAIM)
 @advises("Make the claim and a PersistentVolume agree in class, size and access modes, or use a class that provisions.")
+@risky
 def no_volume_fits(it: Claim) -> Seen:
     """No existing volume fits a claim for which none is provisioned."""
     if it.phase == "Pending" and not it.needs_volume:
         wanted = Ref("PersistentVolume", it.spec["volumeName"])
         volumes = [volume for volume in it.facts.all("PersistentVolume") if meta.name(volume) == wanted.name]
         is_missing = not volumes and it.facts.items("PersistentVolume") is not None
-        yield seen(_weight(it), wanted=wanted, is_missing=is_missing, comparison=it.comparison(volumes))
+        yield seen(_weight(it), wanted=wanted, is_missing=is_missing, **_compared(it, volumes))
     elif it.needs_volume and it.is_static and not it.waits_for_pod:
-        yield seen(_weight(it), volumes=it.candidates(), comparison=it.comparison(it.candidates()))
+        yield seen(_weight(it), volumes=it.candidates(), **_compared(it, it.candidates()))
+
+
+def _compared(it: Claim, volumes: list[meta.Object]) -> dict[str, object]:
+    """Return the comparison with some volumes, and those of which only the claimRef does not fit."""
+    released = [each for each in volumes if (each.get("status") or {}).get("phase") == "Released"]
+    return {"comparison": it.comparison(volumes), "released": [each for each in released if len(it.misfits(each)) == 1]}
 
 
 @cause("StorageClassNotFound")
@@ -105,7 +115,7 @@ def not_resized(it: Claim) -> Seen:
     "it still names the deleted claim {holder[namespace]}/{holder[name]}, so no other binds to it",
     "{it.status[message]}",
 )
-@advises("""{holder:if}To use it again, with its data: mk8s patch pv/{it.name} -p '{{"spec":{{"claimRef":null}}}}'""")
+@advises("{holder:if}To use it again, with its data: mk8s patch pv/{it.name} " + _UNCLAIM)
 @advises("Save what you need of its data, and reclaim it by hand.")
 @risky
 def volume_unusable(it: Volume) -> Seen:

@@ -7,6 +7,7 @@ from minik8s.apimachinery import cron, meta, quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import wording
 from minik8s.diagnosis.facts import network, podspec, verdicts, workloads
+from minik8s.diagnosis.facts.pods import Pod
 from minik8s.diagnosis.facts.workloads import (
     Autoscaler,
     Budget,
@@ -39,8 +40,8 @@ _REFUSALS = {
     "failed quota": "Give every container the requests and limits that the quota counts, or add a LimitRange.",
     "violates PodSecurity": "Set the securityContext that the message asks for.",
     "failed calling webhook.*(x509|verify certificate)": (
-        "Set the webhook's clientConfig.caBundle to the CA that signed its server's certificate. "
-        "That certificate must be current, and for the name that is called."
+        "Either the webhook's clientConfig.caBundle is not the CA of its server's certificate, or the server still "
+        "serves an old certificate. Compare the two."
     ),
     "failed calling webhook": "Repair the webhook's server.",
     "admission webhook": "Change the pod template so that the webhook admits it.",
@@ -106,13 +107,24 @@ def rollout_late(it: Deployment) -> Seen:
         yield seen(condition=condition)
 
 
-@note("the rollout is stuck at the new ReplicaSet, and {older} still has ready pods; changed since: {changes}")
-def rollout_stuck(it: Deployment) -> Seen:
-    """An older revision still serves. What has changed since is listed."""
-    for newest in it.newest if not it.is_settled else ():
+@note(
+    "revision {number} still has ready pods; changed since: {changes}; to go back: "
+    "mk8s rollout undo {deployment:args} --to-revision={number}",
+    "revision {number} still has ready pods; changed since: {changes}",
+)
+def rollout_stuck(it: Deployment | Pod) -> Seen:
+    """An older revision still serves. What has changed since is listed, as a fact and not as the cause."""
+    if isinstance(it, Deployment):
+        behind = [] if it.is_settled else it.newest
+    else:
+        is_failing = it.is_asked_about and not meta.condition_is_true(it.obj, "Ready")
+        behind = list(filter(None, [is_failing and it.facts.controller(it.obj, "ReplicaSet")]))
+    for newest in behind:
         if older := workloads.serving_predecessor(it.facts, newest):
             changes = podspec.changes(older["spec"]["template"]["spec"], newest["spec"]["template"]["spec"])
-            yield seen(older=older, changes=changes or "only metadata")
+            deployment = it.facts.controller(older, "Deployment")
+            deployment = None if deployment and deployment["spec"].get("paused") else deployment  # undo refuses that
+            yield seen(number=workloads.revision(older), deployment=deployment, changes=changes or "only metadata")
 
 
 @cause("DeploymentPaused")
@@ -278,6 +290,17 @@ def run_missed(it: CronJob) -> Seen:
         yield seen(reason="FailedCreate", refusal=warning.get("message"))
     else:
         yield seen(reason="MissSchedule", due=meta.format_time(due), deadline=it.spec.get("startingDeadlineSeconds"))
+
+
+@cause("OutdatedJob")
+@says("{obj} is from an earlier jobTemplate, has no ready pod, and blocks every run: concurrencyPolicy is Forbid")
+@shows("changed in the template since: {changes}")
+@advises("Delete the Job, and the next run uses the current template: mk8s delete {obj:args}")
+@risky
+def outdated_job(it: CronJob) -> Seen:
+    """A stuck Job keeps a corrected template from running."""
+    for job, changes in it.stuck:
+        yield seen(obj=job, changes=changes)
 
 
 @cause("JobsOverlap")
