@@ -145,7 +145,8 @@ async def _roll_out(client: Client, workloads: list[Workload], failures: Failure
 async def _restart(client: Client, workload: Workload, now: str) -> None:
     spec = (await _api(client, workload).get(workload.name, workload.namespace))["spec"]
     if spec.get("paused"):
-        raise CliError("it is paused; resume it with mk8s rollout resume")
+        target = f"deployment/{workload.name} --namespace {workload.namespace}"
+        raise CliError(f"it is paused; resume it with mk8s rollout resume {target}")
     if (spec.get("updateStrategy") or {}).get("type") == "OnDelete":
         raise CliError("its update strategy is OnDelete; delete its pods")
     patch = {"spec": {"template": {"metadata": {"annotations": {_RESTARTED_AT: now}}}}}

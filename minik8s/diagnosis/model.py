@@ -182,26 +182,11 @@ class Finding:
     evidence: Literal["recorded", "inferred", "possible"] = "recorded"
     possible_cause: Finding | None = None
 
-    @classmethod
-    def about(cls, obj: Object, reason: str, message: str, advice: str = "", *details: str) -> Finding:
-        """Return a finding about ``obj`` itself, with the message on one line and without empty details."""
-        return cls(
-            (Ref.from_object(obj),), reason, " ".join(str(message).split()), advice, tuple(filter(None, details))
-        )
-
     def below(self, obj: Object) -> Finding:
         """Return a copy of this finding with ``obj``, which owns, selects or refers to its first object, at the start
         of its path.
         """
         return replace(self, path=(Ref.from_object(obj), *self.path))
-
-    def at(self, field: str) -> Finding:
-        """Return a copy of this finding that names the field to change."""
-        return replace(self, field=field)
-
-    def on(self, hop: str, source: Ref | None = None, target: Ref | None = None) -> Finding:
-        """Return a copy of this finding that names the hop at which a request fails, between these two objects."""
-        return replace(self, hop=hop, edge=(source, target) if source and target else None)
 
     def to_json(self) -> Object:
         """Return the finding as JSON data. It has the link if that object is in this cluster, on its path or edge."""

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from itertools import chain
+from typing import Literal
 
 from minik8s.apimachinery import meta
 from minik8s.diagnosis import causation
@@ -126,12 +127,8 @@ class Ranking:
         exposed = graph.search(near, lambda _, edge: edge.relation is not Relation.USED_BY)
         self._parents = graph.search(exposed, lambda *_: True)
         self._own = {vertex.ref for vertex in owned} if subject else set()
-        unused = {
-            edge.target
-            for edges in graph.edges.values()
-            for edge in edges
-            if edge.is_guess and isinstance(edge.target, Call)
-        }
+        guessed = (edge.target for edge in chain.from_iterable(graph.edges.values()) if edge.is_guess)
+        unused = {vertex for vertex in guessed if isinstance(vertex, Call)}
         #: In an object's diagnosis, a fault behind an address that no program is known to call needs a symptom.
         self._relevant = graph.search(owned, lambda vertex, _: not subject or vertex not in unused)
 
@@ -344,10 +341,9 @@ class Ranking:
             if name and _identity(observation) in self._groups and not is_shown:
                 hops = [hop for hop in hops if hop.name != name]
                 ref = observation.finding.path[-1]
-                message = f"{ref}: {observation.finding.message}"
-                hops.append(
-                    Hop(name, ref, "unchecked" if observation.finding.evidence == POSSIBLE else "failed", message)
-                )
+                is_guess = observation.finding.evidence == POSSIBLE
+                state: Literal["unchecked", "failed"] = "unchecked" if is_guess else "failed"
+                hops.append(Hop(name, ref, state, f"{ref}: {observation.finding.message}"))
         return sorted((hop for hop in hops if hop.message), key=lambda hop: _HOP_ORDER.index(hop.name))
 
 
@@ -367,5 +363,6 @@ def _merged(effect: Finding, cause: Finding) -> Finding:
     """Return one finding for an effect and the cause in the same place. It keeps upstream's reason for the effect."""
     details = (cause.message, *cause.details, *effect.details)
     log = (*(line for line in cause.log if line not in effect.log), *effect.log)
+    advised = cause if cause.advice else effect
     named = replace(effect, rule=cause.rule, role="cause", cause=cause.message, evidence=cause.evidence)
-    return replace(named, details=details, advice=cause.advice, link=cause.link, field=cause.field, log=log)
+    return replace(named, details=details, advice=advised.advice, link=advised.link, field=cause.field, log=log)

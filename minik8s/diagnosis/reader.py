@@ -22,8 +22,6 @@ if TYPE_CHECKING:
     from minik8s.kubeclient.discovery import ApiResource
 
 
-_LOG_LINES = 10
-_LOG_LINE_LENGTH = 300
 _RECORD_LENGTH = 8000
 _LOG_BYTES = 4 << 20
 #: Logs and sockets come from the node, which may be what is broken.
@@ -139,20 +137,9 @@ class Reader:
         """Return the Warning events about an object, oldest first. One request serves a whole namespace."""
         return await self._indexed_events(obj, "type=Warning")
 
-    async def all_warnings(self, namespace: str) -> list[Object]:
-        """Return the Warning events that :meth:`warnings` reads for a namespace, or with a scope of "" for all."""
-        return [event for events in (await self._event_index(namespace, "type=Warning")).values() for event in events]
-
-    async def log(self, pod: Object, container: str, *, previous: bool) -> tuple[str, ...]:
-        """Return the last lines of a container's log, or of its previous run's."""
-        return await self.log_tail(pod, container, _LOG_LINES, previous=previous)
-
-    async def log_tail(
-        self, pod: Object, container: str, count: int, *, previous: bool = False, seconds: int = 0
-    ) -> tuple[str, ...]:
-        """Return up to ``count`` lines from the end of a container's log; with ``seconds``, none that is older."""
-        lines = await self._log(pod, container, count, previous, sinceSeconds=seconds or "")
-        return tuple(line if len(line) <= _LOG_LINE_LENGTH else f"{line[:_LOG_LINE_LENGTH]}..." for line in lines)
+    async def warned(self, namespace: str) -> dict[tuple[str, str], list[Object]]:
+        """Return the Warning events of a namespace, or with a scope of "" of all, by their object's kind and name."""
+        return await self._event_index("" if self.scope == "" else namespace or "default", "type=Warning")
 
     async def records(self, pod: Object, container: str, count: int, *, previous: bool = False) -> list[Record]:
         """Return the records in the last ``count`` lines of a container's log."""

@@ -107,10 +107,9 @@ async def trace_request(
         # This machine's own DNS is no reason not to ask, and a guess fails no hop.
         is_clear = all(hop.state != "failed" or (hop.name, hop.ref) == ("dns", subject) for hop in answer["hops"])
         if send and is_clear and (sent := await settled(_get, graph, stand_in, url)):
-            is_served = isinstance(outcome := await settled(lambda: sent.outcome), int) and outcome < 400
-            refuted = ("prefix_unknown", *(("backend_protocol", "undeclared_target") if is_served else ()))
-            for vertex, observed in graph.observed.items():
-                graph.observed[vertex] = [each for each in observed if each.rule.name not in refuted]
+            if isinstance(outcome := await settled(lambda: sent.outcome), int) and outcome < 400:  # refutes the guesses
+                for observed in graph.observed.values():
+                    observed[:] = [o for o in observed if not (o.finding.hop and o.finding.evidence == "possible")]
             graph.roots.append(sent)
             answer = await _answer(facts, graph)
         else:
@@ -197,10 +196,12 @@ async def _objects(facts: Facts, namespace: str) -> list[Object]:
 
 
 async def _warned(facts: Facts, namespace: str) -> list[Object]:
-    """Return the objects with Warning events, of whatever kind. Of pods, which others stand for, only failures count."""
+    """Return the objects with recent Warning events. Of pods, which others stand for, only failures count."""
     assert facts.reader
     oldest = meta.format_time(facts.now - rules.cluster.RECENT_SECONDS)
-    events = [event for event in await facts.reader.all_warnings(namespace) if event_time(event) >= oldest]
+    events = [
+        e for listed in (await facts.reader.warned(namespace)).values() for e in listed if event_time(e) >= oldest
+    ]
     events = [e for e in events if e["involvedObject"].get("kind") != "Pod" or is_current_failure(e, facts.now)]
     refs = dict.fromkeys(
         Ref(each.get("kind", ""), each.get("name", ""), each.get("namespace", ""), each.get("apiVersion", "v1"))

@@ -264,7 +264,7 @@ CASES = {
     "throttled": (
         lambda n: unready("timeout", extra={"counters": {"cpu_cfs_periods_total": 100,
         "cpu_cfs_throttled_periods_total": n}},
-                          **limited(cpu="10m")), 90, 10, "Raise resources.limits.cpu"),
+                          **limited(cpu="10m")), 90, 10, "runs into its CPU limit"),
     "hook_fails": (
         lambda code: warned(crashed(end=ended(code)), "FailedPostStartHook", "no"), 137, 1, "postStart hook failed"),
     "pull_secret": (
@@ -296,10 +296,9 @@ CASES = {
     "refuses_logins": (
         lambda port: pod("FATAL: password authentication failed", ports=[{"containerPort": port}]), 5432, 80,
         "passwords of its clients"),
-    "credential_in_volume": (rotated, 850, 900, "keeps the old credential"),
-    "ran_too_early": (migration, 2, 100, "create it again"),
+    "ran_too_early": (migration, 2, 100, "has been ready only since"),
     "probe_host": (
-        lambda host: unready("statuscode: 400", f"Invalid host {host}"), "10.0.0.1:80", "db", "Add a Host header"),
+        lambda host: unready("statuscode: 400", f"Invalid host {host}"), "10.0.0.1:80", "db", "rejects the probe's Host header"),
     "connection_fails": (
         lambda error: ["http://shop.test/", ingress(), app(), Options(connection_error=error)], "refused", "",
         "does not work"),
@@ -327,7 +326,7 @@ CASES = {
         "being optional"),
     "missing_object": (
         lambda name: [crashed(f'Error getting shop/{name}: configmaps "{name}" not found'), FILES], "nginx", "files",
-        "Create configmap/nginx"),
+        "asks the API server for configmap/nginx"),
     "stale_configuration": (changed, 10, 850, "was changed after container main started"),
     "read_only": (
         lambda on: crashed("mkdir /var/x: Read-only file system", securityContext={"readOnlyRootFilesystem": on}),
@@ -433,8 +432,6 @@ CASES = {
     "run_missed": (
         lambda text: cronjob(1, schedule=text, concurrencyPolicy="Forbid"), "* * * * *", "0 0 1 1 *",
         "job/run is still active"),
-    "jobs_overlap": (lambda n: cronjob(n, concurrencyPolicy="Allow"), 2, 1, "2 of its Jobs run at once"),
-    "next_run": (lambda on: cronjob(suspend=on), False, True, "is next due at"),
     "unknown_target_kind": (
         lambda version: [autoscaler(apiVersion=version), workload()], "v1", "apps/v1", "Write apiVersion apps/v1"),
     "missing_request": (
@@ -451,8 +448,6 @@ CASES = {
         lambda n: [budget(allowed=n), pod(), node(spec={"unschedulable": True})], 0, 1,
         "cannot evict pod/web on node-1"),
     "budget_unusable": (lambda name: [budget(), budget("other", selected=name), pod()], "web", "db", "two budgets"),
-    "quota_used_up": (
-        lambda n: obj("ResourceQuota", status={"hard": {"pods": "2"}, "used": {"pods": n}}), "2", "1", "pods 2/2"),
     # storage
     "claim_lost": (partial(claim, volumeName="disk"), "Lost", "Bound", "disk is gone"),
     "no_volume_fits": (
@@ -461,9 +456,6 @@ CASES = {
     "not_provisioned": (lambda phase: [claim(phase), FAST], "Pending", "Bound", "example.com/disks has not created"),
     "waits_for_pod": (
         lambda mode: [claim(), FAST | {"volumeBindingMode": mode}], "WaitForFirstConsumer", "Immediate", "Start a pod"),
-    "prepared_volume_unused": (
-        lambda name: [claim("Bound", volumeName="pvc-PersistentVolumeClaim-data"), volume(name)], "shop-site", "spare",
-        'Name: ""'),
     "not_resized": (lambda size: claim("Bound", size=size), "2Gi", "1Gi", "still has 1Gi"),
     "volume_unusable": (
         lambda kept: volume(phase="Released", persistentVolumeReclaimPolicy=kept,
@@ -529,7 +521,6 @@ CASES = {
         "PublishPortsFailed", "PublishedPorts", "not published on 127.0.0.1: in use"),
     "no_load_balancer": (
         lambda kind: [service(type=kind), pod()], "LoadBalancer", "NodePort", "has given it an address"),
-    "client_settings": (lambda kind: [service(sessionAffinity=kind), pod()], "ClientIP", "None", "stays with one pod"),
     "slice_without_service": (
         lambda key: obj("EndpointSlice", labels={key: "web"}), "service", "kubernetes.io/service-name", "Add the"),
     "listens_on_loopback": (
@@ -542,8 +533,6 @@ CASES = {
     "denied_by_policy": (
         lambda name: [calling("web"), app(), policy(ingress=peers(app=name))], "clinet", "client",
         "has the labels app=client"),
-    "admits_some": (
-        lambda name: [app(), policy(selected=name, ingress=peers(app="web"))], "web", "db", "--from pod/NAME"),
     "selects_nothing": (lambda name: [policy(selected=name, ingress=[]), pod()], "wep", "web", "so it has no effect"),
     "policy_not_enforced": (
         lambda on: [policy(ingress=[]), pod(), Options(stopped={"proxy": ComponentState("running", ignores_policies=on)})],
@@ -566,17 +555,12 @@ CASES = {
         lambda path: [ingress(), ingress(path, name="older"), app()], "/", "/old", "the older ingress/older"),
     "tls_hosts": (
         lambda host: [tls([host]), app()], "shop.tset", "*.test", "its certificate is for the host shop.tset"),
-    "request_limits": (
-        lambda key: [ingress(annotations={key: "1m"}), app()], "proxy-body-size", "affinity", "may turn requests away"),
     "bad_certificate": (
         lambda name: [tls(), secret(name, cert="x"), app()], "tls", "other", "needs the keys tls.crt and tls.key"),
     "backend_port": (lambda port: [ingress(port=port), app("web", 8080)], 8080, 80, "which has only 80"),
-    "backend_protocol": (lambda port: [ingress(), app("web", port)], 8443, 80, "backend-protocol: HTTPS"),
+    "backend_protocol": (lambda port: [ingress(), app("web", port)], 8443, 80, "looks like HTTPS"),
     "prefix_not_found": (
         lambda code: [ingress("/api"), app(log=f'"GET /api HTTP/1.1" {code}')], 404, 200, "answers 404"),
-    "prefix_unknown": (
-        lambda base: ["http://shop.test/api", ingress("/api"), app(env=env(BASE=base))], "/", "/api",
-        "the prefix /api is not stripped"),
     "route_not_attached": (lambda names: [http_route(names), gateway(), app()], [], ["edge"], "attached to no Gateway"),
     "class_not_accepted": (gateway, False, True, "has not accepted it"),
     "no_such_host": (
@@ -635,8 +619,6 @@ CASES = {
     "node_pressure": (lambda on: node(DiskPressure=(on, "Full", "it is full")), True, False, "Free disk space"),
     "clock_skew": (machines, 1800, 60, "its clock is 30m behind that of node-2"),
     "node_closed": (lambda on: node(spec={"unschedulable": on}), True, False, "mk8s uncordon node-1"),
-    "drain_flags": (
-        lambda owner: [node(spec={"unschedulable": True}), pod(owner=owner)], None, workload("ReplicaSet"), "--force"),
     "component_stopped": (component("scheduler"), "paused", "running", "mk8s resume scheduler"),
     "component_not_ready": (
         component("scheduler"), ComponentState("not ready", "apiserver failed: refused"), "running", "its kubeconfig"),

@@ -103,13 +103,13 @@ def sharing_password(password):
     [
         (sharing_password("hunter2\n"), True),
         (sharing_password("hunter2"), False),
-        (with_user("hunter\n", "There was a problem connecting to the database"), True),
+        (with_user("hunter\n", "There was a problem connecting to the database"), False),
         (with_user("hunter", "There was a problem connecting to the database"), False),
         (with_user("hunter\n", "syntax error in line 3"), False),
         (with_user("hunter\n", "connection refused"), False),
     ],
 )
-def test_a_newline_in_a_secret_explains_a_refused_login_or_a_crash_without_another_reason(objects, is_cause):
+def test_a_newline_in_a_secret_explains_a_refused_login_and_no_other_crash(objects, is_cause):
     answer = ask("shop", objects)
     assert ((answer.findings[0].possible_cause or answer.findings[0]).rule == "secret_encoding") == is_cause
     assert "hunter" not in str(answer.to_json())

@@ -91,6 +91,7 @@ def became_ready(age):
 
 
 WORKING = {
+    "a limit on the size of requests": [ingress(annotations={"proxy-body-size": "1m"}), app()],
     "a switch whose name ends in HOSTNAME": pod(env=env(LOG_HOSTNAME="false")),
     "an address for a part that is switched off": pod(env=env(TRACING_URL="http://tracing:4317")),
     "an optional ConfigMap": pod(env=env(EXTRA=("configMap", "extra", "key", True))),
@@ -101,7 +102,6 @@ WORKING = {
 #: Worth a note only for somebody who asks about this very object.
 WORKING_IN_A_SURVEY = {
     "a restart while its database started": pod(state={"restartCount": 1, "lastState": ended(since=800)}),
-    "a limit on the size of requests": [ingress(annotations={"proxy-body-size": "1m"}), app()],
     "one replica with an ordinary Service": [workload("StatefulSet", serviceName="web"), app()],
     "a chart's Service for metrics": [service("metrics", pods=[], labels=CHART), app()],
 }

@@ -27,7 +27,6 @@ from tests.diagnosis.memory import (
     secret,
     service,
     unready,
-    volume,
     workload,
 )  # fmt: skip
 
@@ -76,15 +75,14 @@ def test_a_refinement_keeps_the_reason_of_its_symptom():
 
 
 def test_a_suspect_is_a_possible_cause_of_a_symptom_and_otherwise_a_note():
-    storage = [claim("Bound", volumeName="pvc-PersistentVolumeClaim-data"), volume()]
-    mounts = mounting(persistentVolumeClaim={"claimName": "data"})
-    broken = ask("shop", unready("statuscode: 404", **mounts), storage)
+    working, config = cases.changed(10)
+    broken = ask("shop", unready("statuscode: 500", env=working["spec"]["containers"][0]["env"]), config)
     assert [(each.reason, each.possible_cause.reason) for each in broken.findings] == [
-        ("Unhealthy", "PreparedVolumeUnused")
+        ("Unhealthy", "StaleConfiguration")
     ]
-    working = ask("shop", pod(**mounts), storage)
-    assert working.healthy
-    assert "still Available" in working.notes[0]
+    answer = ask("shop", working, config)
+    assert answer.healthy
+    assert "was changed after" in answer.notes[0]
 
 
 def test_a_crash_that_names_its_own_error_is_not_blamed_on_an_unused_address():

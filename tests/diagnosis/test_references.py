@@ -9,7 +9,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from minik8s.diagnosis import Finding
+from minik8s.diagnosis import Finding, Ref
 from minik8s.diagnosis.facts import certificates, logs
 from minik8s.diagnosis.records import parse
 from tests.diagnosis import memory
@@ -53,7 +53,7 @@ def test_advice_links_to_the_tab_that_it_names():
 
 
 def test_a_command_in_the_wording_alone_makes_no_link():
-    finding = Finding.about(pod(), "Crash", "", "Its log: mk8s logs pod/web -n shop -c init --previous")
+    finding = Finding((Ref.from_object(pod()),), "Crash", "", "Its log: mk8s logs pod/web -n shop -c init --previous")
     assert finding.to_json()["link"] is None
 
 

@@ -3,34 +3,17 @@
 import os
 import re
 import subprocess
-from collections.abc import Callable
-from typing import NamedTuple
 
 import pytest
 import yaml
 
 from minik8s.cluster.operations import faults
-from tests.diagnosis.manifests import FINALIZER, mounting, obj, pod, pod_spec, says, service, workload
+from tests.diagnosis.commands import READY, REMEDIES
+from tests.diagnosis.edits import ingress, server
+from tests.diagnosis.manifests import obj, pod, says, service, workload
 from tests.e2e.running import LAUNCHER
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root]
-
-READY = pod_spec()
-#: It is never ready, and says so at once.
-UNREADY = pod_spec(readinessProbe={"exec": {"command": ["false"]}, "periodSeconds": 1})
-REFUSAL = (
-    'Error: User "system:serviceaccount:$NAMESPACE:default" cannot list resource "deployments" '
-    'in API group "apps" in the namespace "$NAMESPACE"'
-)
-NAMESPACE = {"name": "NAMESPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}}
-PASSWORD = {"name": "PASSWORD", "valueFrom": {"secretKeyRef": {"name": "login", "key": "password"}}}
-BOUND_ONCE = {
-    "capacity": {"storage": "1Mi"},
-    "accessModes": ["ReadWriteOnce"],
-    "storageClassName": "kept",
-    "hostPath": {"path": "/tmp/never-mounted"},
-    "claimRef": {"namespace": "default", "name": "gone", "uid": "gone"},
-}
 
 
 def shell(cluster, script, **variables):
@@ -47,74 +30,6 @@ def command_in(text, words):
     return re.search(r": ((MK8S_HOME=\S+ )?mk8s .*)", line)[1]
 
 
-def set_template(cluster, reference, spec):
-    changed = cluster.get(reference)
-    changed["metadata"] = {"name": changed["metadata"]["name"]}
-    changed["spec"]["template"]["spec"] = spec
-    cluster.apply({key: value for key, value in changed.items() if key != "status"})
-
-
-def break_rollout(cluster):
-    cluster.wait_for("deployment/rolled", "Available", timeout=120)
-    set_template(cluster, "deployment/rolled", UNREADY)
-
-
-def correct_template(cluster):
-    cluster.wait_for("pod/stuck-0", "Initialized", timeout=120)
-    set_template(cluster, "statefulset/stuck", READY)
-
-
-def may_list_deployments(cluster):
-    account = f"--as=system:serviceaccount:{cluster.namespace}:default"
-    return cluster.kubectl("auth", "can-i", "list", "deployments.apps", account).strip() == "yes"
-
-
-class Remedy(NamedTuple):
-    """Objects with a fault, what to ask about, and words of the command. By default ``why`` says if it is mended."""
-
-    objects: list
-    reference: str
-    words: str
-    then: Callable = lambda cluster: None
-    is_mended: Callable | None = None
-
-
-REMEDIES = {
-    "rollout resume": Remedy([workload("Deployment", "paused", READY, paused=True)], "deployment/paused", "resume"),
-    "scale": Remedy([workload("Deployment", "idle", READY, replicas=0)], "deployment/idle", "mk8s scale"),
-    "unsuspend": Remedy(
-        [workload("Job", "held", pod_spec("true", {"restartPolicy": "Never"}), suspend=True)], "job/held", "mk8s patch"
-    ),
-    "create configmap": Remedy(
-        [pod("no-map", **mounting(configMap={"name": "settings"}))], "pod/no-map", "create configmap"
-    ),
-    "create secret": Remedy([pod("no-secret", env=[PASSWORD])], "pod/no-secret", "create secret generic"),
-    "create serviceaccount": Remedy(
-        [workload("Deployment", "robot", pod_spec(spec={"serviceAccountName": "robot"}))],
-        "deployment/robot",
-        "create serviceaccount",
-    ),
-    "create role": Remedy(
-        [pod("refused", f"cat <<END\n{REFUSAL}\nEND\nexit 1", {"restartPolicy": "Never"}, env=[NAMESPACE])],
-        "pod/refused",
-        "create role",
-        is_mended=may_list_deployments,
-    ),
-    "rollout undo": Remedy([workload("Deployment", "rolled", READY)], "deployment/rolled", "undo", break_rollout),
-    "delete pod": Remedy(
-        [workload("StatefulSet", "stuck", UNREADY)], "statefulset/stuck", "mk8s delete", correct_template
-    ),
-    "release volume": Remedy([obj("PersistentVolume", "kept", spec=BOUND_ONCE)], "pv/kept", "mk8s patch"),
-    "remove finalizers": Remedy(
-        [obj("ConfigMap", "held", metadata={"finalizers": [FINALIZER]})],
-        "configmap/held",
-        "mk8s patch",
-        lambda cluster: cluster.kubectl("delete", "configmap/held", "--wait=false"),
-        lambda cluster: not cluster.kubectl("get", "configmap/held", "--ignore-not-found"),
-    ),
-}
-
-
 @pytest.fixture
 def without_volume(cluster):
     yield
@@ -128,7 +43,7 @@ def test_a_command_mends_an_object(cluster, namespace, name, request):
         request.getfixturevalue("without_volume")
     cluster.apply(*remedy.objects)
     remedy.then(cluster)
-    shell(cluster, command_in(says(cluster, remedy.reference, remedy.words).text(), "What to do"))
+    shell(cluster, command_in(says(cluster, remedy.reference, remedy.words).text(), remedy.words))
     is_mended = remedy.is_mended or (lambda cluster: cluster.why(remedy.reference).healthy)
     cluster.wait_until(lambda: is_mended(cluster), 120)
 
@@ -138,6 +53,19 @@ def test_edit_opens_the_object_with_the_wrong_field(cluster, namespace):
     command = command_in(says(cluster, "service/web", "Set targetPort to 8080").text(), "What to do")
     shell(cluster, command, KUBE_EDITOR="sed -i s/targetPort:.81/targetPort:\\ 8080/")
     cluster.wait_until(lambda: cluster.why("service/web").healthy, 120)
+
+
+def test_a_new_secret_mends_a_certificate(cluster, namespace):
+    invalid = obj("Secret", "tls", type="kubernetes.io/tls", stringData={"tls.crt": "none", "tls.key": "none"})
+    cluster.apply(invalid, *server(), ingress("valid", tls=[{"hosts": ["valid.example"], "secretName": "tls"}]))
+    command = command_in(says(cluster, "ingress/web", "create secret tls").text(), "create secret tls")
+    files = cluster.certificate("valid.example")
+    shell(
+        cluster,
+        command.replace("NAME", "valid").replace("FILE", str(files.certificate), 1).replace("FILE", str(files.key)),
+    )
+    cluster.apply(ingress("valid", tls=[{"hosts": ["valid.example"], "secretName": "valid"}]))
+    says(cluster, "ingress/web", "Nothing is wrong")
 
 
 def test_uncordon_opens_a_node(cluster):

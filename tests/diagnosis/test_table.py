@@ -33,7 +33,8 @@ def test_a_rule_fires_and_says_what_to_do(run, name):
     assert name in findings, text
     assert words in text
     assert findings[name].message
-    assert RULES[name].role is Role.NOTE or (findings[name].reason and findings[name].advice)
+    assert RULES[name].role is Role.NOTE or findings[name].reason
+    assert bool(findings[name].advice) == bool(RULES[name].advice)
     assert "hunter" not in text
 
 
@@ -46,10 +47,3 @@ def test_a_near_miss_does_not_fire_it(run, name):
 
 def test_every_rule_says_when_it_applies():
     assert [name for name, rule in RULES.items() if not rule.function.__doc__] == []
-
-
-def test_an_unmentioned_prefix_is_no_fault_until_the_application_refuses_it():
-    cluster = CASES["prefix_unknown"][0]("/")
-    assert not ask(cluster).findings
-    assert not ask(cluster, send=True).findings
-    assert ask(cluster, send=True, code=404).findings[0].reason == "PathNotRewritten"

@@ -128,10 +128,10 @@ def test_a_denial_names_the_nearest_rule(rules, client, field, said):
     assert said in text([finding])
 
 
-def test_a_policy_that_admits_some_pod_is_only_noted():
+def test_a_policy_that_admits_some_pod_is_no_fault():
     trace = follow(OPEN, policies=[policy(ingress=[{"from": [{"podSelector": selecting(app="client")}]}])])
-    assert not trace.findings
-    assert "--from" in trace.notes[0]
+    assert not trace.findings + trace.notes
+    assert "--from" in trace.text()
 
 
 @pytest.mark.parametrize(

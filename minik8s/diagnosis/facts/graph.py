@@ -142,11 +142,12 @@ class Vertex:
         The pod that was asked about stands for its group, so that its faults explain the symptoms in front of it.
         """
         groups: dict[object, list[Object]] = {}
-        warned = self.facts.warning_reasons(self.namespace) if self.namespace else {}
+        warned = self.facts.read(("warned", self.namespace), lambda reader: reader.warned(self.namespace), None) or {}
         for pod in sorted(pods, key=lambda each: (each["metadata"].get("creationTimestamp", ""), meta.name(each))):
             node = pod["spec"].get("nodeName")
             is_cut_off = not self.facts.stopped.keys().isdisjoint((node, f"kubelet-{node}"))
-            warnings = warned.get(meta.uid(pod)) if meta.condition_is_true(pod, "Ready") else None
+            events = warned.get(("Pod", meta.name(pod)), ()) if meta.condition_is_true(pod, "Ready") else ()
+            warnings = frozenset(event.get("reason") for event in events)
             groups.setdefault((podspec.signature(pod), is_cut_off, warnings), []).append(pod)
         if omitted := len(list(groups)[FAN_OUT:]):
             self.facts.skip(f"{wording.count(omitted, 'more group')} of the pods of {self.ref}")

@@ -61,10 +61,6 @@ is_rejection = re.compile(
 #: Whether a line says that the program waits for something, or that an answer did not come in time.
 is_waiting = re.compile("(?i)waiting|not ready|retry|timed out").search
 is_timeout = re.compile(r"(?i)timed out|deadline exceeded|timeout ?(error|exception|exceeded)|\btimeout$").search
-#: Whether a line objects to the form of an address, and not to what happened when it was called.
-is_malformed_address = re.compile(
-    r"(?i)\b(invalid|malformed|unsupported|unknown|missing|pars(e|ing))\W+(\w+ )?(ur[li]|address|scheme|protocol|port)"
-).search
 _UNKNOWN_USER = re.compile(r'(?i)\b(?:role|user) \\?"(?P<user>[^"\\]+)\\?" does not exist')
 #: A database is a client too, when it replicates or pools the connections to another.
 _OWN_LOGIN = re.compile(r"(?i)connect\w* to\b|\b(primary|master|upstream) (server|node|aborted|replied)|server login")

@@ -143,8 +143,7 @@ class Volume(Vertex):
     def edges(self) -> Iterator[Edge]:
         if self.is_asked_about and self.status.get("phase") == "Available":
             claims = [Claim.at(self.facts, claim) for claim in self.facts.all("PersistentVolumeClaim")]
-            near = [each for each in claims if each.phase == "Pending" or len(each.misfits(self.obj)) == 1]
-            yield from self.to((each.obj for each in near), Relation.USED_BY)
+            yield from self.to((each.obj for each in claims if each.phase == "Pending"), Relation.USED_BY)
 
 
 class DeviceClaim(Vertex):

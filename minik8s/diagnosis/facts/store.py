@@ -188,19 +188,6 @@ class Facts:
         """Return the Warning events about an object, oldest first."""
         return self.read(("warnings", Ref.from_object(obj)), lambda reader: reader.warnings(obj), [])
 
-    def warning_reasons(self, namespace: str) -> dict[str, frozenset[str]]:
-        """Return the reasons of the Warning events in a namespace, by the uid of their object."""
-
-        async def load(reader: Reader) -> dict[str, frozenset[str]]:
-            reasons: dict[str, frozenset[str]] = {}
-            for event in await reader.all_warnings(namespace):
-                uid = event["involvedObject"].get("uid", "")
-                reasons[uid] = reasons.get(uid, frozenset()) | {event.get("reason", "")}
-            return reasons
-
-        namespace = "" if self.reader and self.reader.scope == "" else namespace
-        return self.read(("warning reasons", namespace), load, {})
-
     def sockets(self, pod: Object) -> Sockets | str:
         """Return a pod's sockets, or why they are unknown."""
         return self.read(("sockets", Ref.from_object(pod)), lambda reader: reader.sockets(pod), "it was not asked")

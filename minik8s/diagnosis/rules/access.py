@@ -190,7 +190,6 @@ def cluster_scoped(it: Binding) -> Seen:
 @says("the API server cannot trust webhook {it.name}: {secret}, which its pods mount, {defect.message}")
 @says("the API server cannot trust webhook {it.name}: its caBundle did not sign the certificate in {secret}")
 @says("the API server cannot trust webhook {it.name}: it has no caBundle")
-@advises("Set caBundle to the CA of the server's certificate, which must be for NAME.NAMESPACE.svc.")
 def webhook_untrusted(it: Webhook) -> Seen:
     """The API server will refuse the certificate that a webhook's ready pods mount."""
     pods = network.Backends.at(it.facts, it.service).serving if it.service else []

@@ -1,7 +1,7 @@
 """Rules about any object, about deletions, nodes and federation, and about the cluster's own processes."""
 
 from minik8s.apimachinery import meta
-from minik8s.diagnosis.facts import access, podspec, status
+from minik8s.diagnosis.facts import access, status
 from minik8s.diagnosis.facts.access import Api
 from minik8s.diagnosis.facts.cluster import CLAIM_PROTECTION, CRD_CLEANUP, Deleted, Node, Other
 from minik8s.diagnosis.facts.federation import Federated
@@ -345,19 +345,6 @@ def node_closed(it: Node) -> Seen:
     for taint in it.spec.get("taints") or () if not it.facts.is_survey else ():
         if not taint["key"].startswith("node.kubernetes.io/"):
             yield seen(taint=f"{taint['key']}={taint.get('value', '')}:{taint['effect']}")
-
-
-@note("a drain needs {flag} for {pods}")
-def drain_flags(it: Node) -> Seen:
-    """The flags that a drain of a cordoned node needs."""
-    flags = {
-        "--force": [pod for pod in it.drained if not podspec.owner_kind(pod)],
-        "--ignore-daemonsets": [pod for pod in it.drained if podspec.owner_kind(pod) == "DaemonSet"],
-        "--delete-emptydir-data": [
-            p for p in it.drained if any("emptyDir" in v for v in p["spec"].get("volumes") or ())
-        ],
-    }
-    yield from (seen(flag=flag, pods=pods) for flag, pods in flags.items() if pods)
 
 
 def _effect(it: Component) -> str:

@@ -12,7 +12,6 @@ from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import last_event
 from minik8s.diagnosis.rules import images
 from minik8s.diagnosis.rules.evidence import (
-    FIRM,
     HINT,
     INFERRED,
     POSSIBLE,
@@ -183,7 +182,6 @@ def logs_errors(it: Container) -> Seen:
 
 @refinement(INFERRED)
 @says("it gave up at {it.ended[finishedAt]}, and {server}, which it calls, has been ready only since {ready}")
-@advises("Its work is not done: create it again. Let it wait for the server, or raise a Job's backoffLimit.")
 def ran_too_early(it: Container) -> Seen:
     """A pod failed for good to reach a server that became ready afterwards."""
     has_given_up = it.obj["status"].get("phase") == "Failed" and any(map(logs.is_network_error, it.errors))
@@ -226,8 +224,6 @@ def memory_unit(it: Container | Pod) -> Seen:
 @says("{mutators:if}admission changed the pod, so that it differs from its template: {changes}")
 @says("the pod differs from its template: {changes}")
 @shows("what may change this namespace's pods: {mutators}")
-@advises("Correct what changes it, or exempt this workload; the template is not at fault: {mutators[0]:edit}")
-@advises("No admission webhook or policy was found, so what changed it is unknown. It may have been edited by hand.")
 def changed_by_admission(it: Container) -> Seen:
     """A failing container differs from its template: in its memory limit if it was killed for memory."""
     if it.state is State.FINE and not it.lines:
@@ -263,7 +259,6 @@ def out_of_memory(it: Container) -> Seen:
 @refinement(INFERRED, "OOMKilled")
 @says("a process in container {it.name} ran out of memory; the limit is {limit}")
 @shows("{kills:if}the kubelet counts a kill for memory in this run")
-@advises("Raise resources.limits.memory, or make the program use less.")
 def process_out_of_memory(it: Container) -> Seen:
     """The log or the kubelet's counters show that one of the container's processes ran out of memory."""
     if (it.state is not State.FINE or it.lines) and (limit := it.config.limit("memory")):
@@ -274,7 +269,6 @@ def process_out_of_memory(it: Container) -> Seen:
 
 @refinement(RECORDED, "CPUThrottled")
 @says("container {it.name} runs into its CPU limit of {limit} in {percent}% of all periods, which slows it down")
-@advises("Raise resources.limits.cpu, or make the program do less.")
 def throttled(it: Container) -> Seen:
     """The kubelet's counters show that the CPU limit holds the container back."""
     if not (limit := podspec.limit(it.spec, "cpu")):
@@ -302,20 +296,17 @@ def hook_fails(it: Container) -> Seen:
 @says("imagePullSecrets names {secret}, whose type {type} is not used for pulls")
 @says("imagePullSecrets names {secret}, which does not exist")
 @shows_near_miss
-@advises("Correct the name, or make one: mk8s create secret docker-registry NAME{obj:flag} --docker-server=HOST ...")
 def pull_secret(it: Container) -> Seen:
-    """A pull secret is missing or of the wrong type."""
-    if images.is_beyond_credentials(it, f"{it.waiting.get('message')} {_last_pull_error(it)}"):
+    """A pull fails, and a pull secret is missing or of the wrong type."""
+    error = f"{it.waiting.get('message')} {_last_pull_error(it)}"
+    if "ImagePull" not in it.waiting.get("reason", "") or images.is_beyond_credentials(it, error):
         return
-    weight = firm_if("ImagePull" in it.waiting.get("reason", ""), HINT)
-    if weight is not FIRM and (it.lines or it.probe or it.ended):
-        return  # it has been pulled, and something else is wrong
     for entry in it.obj["spec"].get("imagePullSecrets") or ():
         ref = Ref("Secret", entry.get("name", ""), it.namespace)
         if it.facts.is_missing(ref):
-            yield seen(weight, reason="SecretNotFound", secret=ref, missing=ref, **it.facts.near_miss(ref))
+            yield seen(reason="SecretNotFound", secret=ref, missing=ref, **it.facts.near_miss(ref))
         elif (secret := it.facts.get(ref)) and not secret.get("type", "").startswith("kubernetes.io/docker"):
-            yield seen(weight, reason="InvalidPullSecret", secret=ref, type=secret.get("type"))
+            yield seen(reason="InvalidPullSecret", secret=ref, type=secret.get("type"))
 
 
 # -- probes -----------------------------------------------------------------------------------------------------------

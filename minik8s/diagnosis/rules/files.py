@@ -229,7 +229,7 @@ def no_program(it: Container) -> Seen:
         flag = first.startswith("-") and f'"{first}"' in line.replace("\\", "") and first
         # A runtime quotes the name of a program that it does not find, and not of one that the kernel refuses.
         present = re.match(r"exec (/\S+): no such file", line)
-        field = "args" if first else "command" if it.command else "image"
+        field = next((name for name in ("command", "args") if it.spec.get(name)), "image")
         yield seen(basis=inferred_if(is_by_shell), field=field, flag=flag, present=present and present[1], log=[line])
 
 

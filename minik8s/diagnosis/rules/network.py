@@ -2,7 +2,6 @@
 
 from typing import Any
 
-from minik8s.api import sourceranges
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis.facts import labels, network, podspec, status
@@ -11,7 +10,7 @@ from minik8s.diagnosis.facts.policies import ANYBODY
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import last_event
 from minik8s.diagnosis.rules.evidence import HINT, POSSIBLE, SUSPECT, Evidence, Seen, Weight, firm_if, seen
-from minik8s.diagnosis.rules.table import CONTROLLERS, advises, cause, note, risky, says, shows, symptom
+from minik8s.diagnosis.rules.table import CONTROLLERS, advises, cause, risky, says, shows, symptom
 
 #: Labels that tell applications apart, where others tell versions of one application apart.
 _IDENTITY = ("app", "component", "tier", "app.kubernetes.io/name", "app.kubernetes.io/component")
@@ -183,7 +182,6 @@ def headless_port(it: Connection) -> Seen:
 
 @cause("PublishPortsFailed")
 @says("its node ports are not published on 127.0.0.1: {error}")
-@advises("If a port is taken, free it, or choose another nodePort: {obj:edit}")
 def ports_not_published(it: Service) -> Seen:
     """Under Compose, a Service's node ports could not be published on the host."""
     if it.spec.get("type") in ("NodePort", "LoadBalancer"):
@@ -200,16 +198,6 @@ def no_load_balancer(it: Service) -> Seen:
     """A LoadBalancer Service has no address."""
     if it.spec.get("type") == "LoadBalancer" and not status.addresses(it.obj):
         yield seen()
-
-
-@note(
-    "its load balancer admits only clients from {ranges}",
-    "with sessionAffinity ClientIP, each client stays with one pod",
-)
-def client_settings(it: Service) -> Seen:
-    """A Service that was asked about limits its clients, or ties them to pods."""
-    if it.is_asked_about and (sourceranges.written(it.obj) or it.spec.get("sessionAffinity") == "ClientIP"):
-        yield seen(ranges=sourceranges.written(it.obj))
 
 
 @cause("NoService")

@@ -173,9 +173,6 @@ def surge_deadlock(it: Pod) -> Seen:
 @says("on {ailing}, devices of {resource} are unhealthy, or their plugin is not running")
 @says("no node has enough free devices of {resource}")
 @shows("in use by {holders}", "{is_absent:if}the nodes have {offered}")
-@advises("{is_absent:if}Correct the resource's name, or run its device plugin on a node that has the device.")
-@advises("{ailing:if}Check the devices, and the log of their plugin's pod on {ailing}.")
-@advises("Request fewer, or stop a pod that has one. To hand a device over in a rollout, use the Recreate strategy.")
 def device_shortage(it: Pod) -> Seen:
     """The scheduler finds too little of an extended resource, which is what device plugins offer."""
     for resource in filter(is_extended, podresources.pod_requests(it.obj) if it.stage is Stage.REJECTED else ()):
@@ -319,15 +316,13 @@ def waits_for_kubelet(it: Pod) -> Seen:
 
 @cause("Resize{reason}")
 @says("its resize has not been applied: {message}", "its resize has not been applied")
-@advises("{is_deferred:if}The kubelet applies it once the node has room: remove other pods, or request less.")
-@advises("Resize it again, to values that the message allows.")
 def resize_stuck(it: Pod) -> Seen:
     """The kubelet has deferred or refused a resize in place, or has failed to apply it."""
     for kind in ("PodResizePending", "PodResizeInProgress") if podspec.is_active(it.obj) else ():
         condition = meta.get_condition(it.obj, kind) or {}
         if condition.get("status") == "True" and (reason := condition.get("reason")):
             # The pod runs on with its old resources, so this explains no other symptom for certain.
-            yield seen(SUSPECT, reason=reason, message=condition.get("message"), is_deferred=reason == "Deferred")
+            yield seen(SUSPECT, reason=reason, message=condition.get("message"))
 
 
 @symptom("ProbeFlapping")

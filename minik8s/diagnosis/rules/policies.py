@@ -4,7 +4,7 @@ from minik8s.api.policies import standins
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.diagnosis.facts import labels, podspec, policies
-from minik8s.diagnosis.facts.network import Connection, Flow, NetworkPolicy, stand_ins
+from minik8s.diagnosis.facts.network import Flow, NetworkPolicy, stand_ins
 from minik8s.diagnosis.facts.policies import ANYBODY, EGRESS, INGRESS
 from minik8s.diagnosis.facts.workloads import Budget
 from minik8s.diagnosis.rules.evidence import SUSPECT, Seen, firm_if, seen
@@ -44,14 +44,6 @@ def denied_by_policy(it: Flow) -> Seen:
             is_closed=not denial.rules,
             is_port=denial.field.endswith(".ports"),
         )
-
-
-@note("NetworkPolicies admit only some clients; to check one: mk8s why {obj:args} --from pod/NAME")
-def admits_some(it: Connection) -> Seen:
-    """Policies limit who may reach a Service that was asked about."""
-    verdict = it.verdicts.get(INGRESS) if it.is_asked_about and it.client == ANYBODY else None
-    if verdict and verdict.state == "ok" and verdict.ref and verdict.ref.kind == "NetworkPolicy":
-        yield seen()
 
 
 @cause("NoMatchingPods")

@@ -38,12 +38,11 @@ _NOT_VARIABLES = ("ERR_", "ER_", "E_", "CAP_", "NET_ADMIN", "NET_RAW", "SYS_")
 #: The resources that programs commonly read from the API server when they start -> their kinds.
 _READ_AT_START = {"configmaps": "ConfigMap", "secrets": "Secret", "services": "Service"}
 _NOT_FOUND = rf'({"|".join(_READ_AT_START)}) \\?"([a-z0-9.-]+)\\?" not found'
-_ONE_APPLY_SECONDS = 3
 #: The kubelet has renewed a pod's token after this time.
 _TOKEN_SECONDS = 3600
 _LOCKED = r"(can.?t|cannot|could not|unable to|failed to) (\w+ ){0,3}f?lock\b|\block(ed)?\b.*(held|another|unavailable)"
 _IN_A_SHELL = 'Run the command in a shell: ["sh", "-c", "..."]'
-_RESTART = "then restart the pods (mk8s rollout restart)."
+_RESTART = "then restart the pods."
 
 
 def spec_weight(it: Container) -> Weight:
@@ -161,18 +160,9 @@ def secret_encoding(it: Container) -> Seen:
         is_named = is_refused or it.line_naming(variable.name, variable.value.strip()) or it.line(r"\\n['\"]")
         evidence = {"variable": variable, "secret": variable.source, "log": [line], "basis": inferred_if(is_named)}
         if variable.value.endswith("\n") and variable.value.count("\n") == 1:
-            is_suspect = is_rejected or _crashes_unexplained(it)
-            yield seen(firm_if(line and not may_be_accepted, SUSPECT if is_suspect else HINT), **evidence)
+            yield seen(firm_if(line and not may_be_accepted, SUSPECT if is_rejected else HINT), **evidence)
         elif line and not may_be_accepted and _is_base64_text(variable.value):
             yield seen(is_encoded=True, **evidence)
-
-
-def _crashes_unexplained(it: Container) -> bool:
-    """Return whether the program keeps failing by itself, and blames neither its files nor the network."""
-    is_killed = it.is_oom_killed or it.probe or it.was_interrupted
-    if it.state is not State.CRASHING or is_killed or not it.ended.get("exitCode"):
-        return False
-    return not any(logs.is_local_error(line) or logs.is_network_error(line) for line in it.errors)
 
 
 def _is_base64_text(value: str) -> bool:
@@ -189,7 +179,6 @@ def refuses_logins(it: Container) -> Seen:
 
 @refinement(INFERRED)
 @says("{server} refuses it, and logs that the user in {variable} does not exist")
-@advises("Create that user in the database, or correct the user's name.")
 def unknown_user(it: Container) -> Seen:
     """A failing container logs in as a user that its database server does not have."""
     for server in it.servers if it.failures else ():
@@ -252,19 +241,6 @@ def credential_differs(it: Container) -> Seen:
             values: dict[str, object] = {"own": own, "expected": expected, "source": expected[0].source}
             values["basis"] = inferred_if(it.is_failing_at(server))
             yield seen(field="env", server=server.ref, sources=sources, log=[_rejection(it)], **values)
-
-
-@refinement(POSSIBLE)
-@says("{source} was changed at {changed}, after {server} got {claim}, which probably keeps the old credential")
-@advises("Log in to the server with the old credential and set the new one there, or put the old one back in {source}.")
-def credential_in_volume(it: Container) -> Seen:
-    """A server refuses the credential that both are given, which is newer than the server's data."""
-    for server in [it] if _probe_has_credential(it) else _refusing_servers(it):
-        sources = [it.facts.get(each.source) for each in server.config.credentials if each.source]
-        for source, claim in itertools.product(filter(None, sources), server.config.claims):
-            changed = podspec.changed_at(source, "'f:data'")
-            if meta.parse_time(changed) > meta.parse_time(claim["metadata"]["creationTimestamp"]) + _ONE_APPLY_SECONDS:
-                yield seen(source=source, changed=changed, server=server.ref, claim=claim, log=[_rejection(it)])
 
 
 @refinement(INFERRED, proximate=True)
@@ -365,16 +341,14 @@ def lock_held(it: Container) -> Seen:
         if holder := next((pod for pod in others if meta.condition_is_true(pod, "Ready")), None):
             owner = it.facts.controller(it.obj, "ReplicaSet")
             older = owner and workloads.serving_predecessor(it.facts, owner)
-            deployment = (
-                it.facts.controller(older, "Deployment") if older and meta.is_controlled_by(holder, older) else None
-            )
-            is_single = deployment and deployment["spec"].get("replicas", 1) == 1
-            yield seen(holder=holder, claim=claim, deployment=is_single and deployment, log=[line])
+            is_rollout = older and meta.is_controlled_by(holder, older) and older["spec"].get("replicas") == 1
+            deployment = older and is_rollout and it.facts.controller(older, "Deployment")
+            yield seen(holder=holder, claim=claim, deployment=deployment, log=[line])
 
 
 @refinement(INFERRED, "StaleToken")
 @says("{account} was created again at {created}, after the pod, whose token is still for the deleted one")
-@advises("{is_owned:if}Replace the pod, so that it gets a new token: mk8s delete {obj:args}", "Create the pod again.")
+@advises("{owner:if}Replace the pod, so that it gets a new token: mk8s delete {obj:args}", "Create the pod again.")
 @risky
 def account_recreated(it: Container) -> Seen:
     """The program is not authorized, and its ServiceAccount is newer than its pod's token can be."""
@@ -383,7 +357,7 @@ def account_recreated(it: Container) -> Seen:
         created = account["metadata"]["creationTimestamp"]
         if created > max(it.obj["metadata"]["creationTimestamp"], meta.format_time(it.facts.now - _TOKEN_SECONDS)):
             basis = inferred_if(not it.config.credentials or it.line("kubernetes|k8s|lease|api.?server"))
-            yield seen(basis=basis, account=account, created=created, is_owned=meta.controller_of(it.obj), log=[line])
+            yield seen(basis=basis, account=account, created=created, owner=podspec.owner_kind(it.obj), log=[line])
 
 
 # -- variables --------------------------------------------------------------------------------------------------------
@@ -453,20 +427,12 @@ def missing_variable(it: Container) -> Seen:
             alike = name.lower() if name.lower() in lowered else wording.closest(name.lower(), lowered)
             similar = None if is_empty else lowered.get(alike)
             is_link = name.endswith(("_SERVICE_HOST", "_SERVICE_PORT"))
-            yield seen(
-                field="env",
-                name=name,
-                is_link=is_link,
-                is_optional=is_optional,
-                is_empty=is_empty,
-                similar=similar,
-                log=[line],
-            )
+            why = {"is_link": is_link, "is_optional": is_optional, "is_empty": is_empty}
+            yield seen(field="env", name=name, similar=similar, log=[line], **why)
 
 
 @refinement(INFERRED, "ShadowedVariable")
 @says("variable {name} is set twice, and the later value, {value:quoted}, replaces {hidden}")
-@advises("Remove the definition that is not meant.")
 def shadowed_variable(it: Container) -> Seen:
     """A variable's value replaces an earlier one. That is a fault if an error names it."""
     entries = it.spec.get("env") or []
@@ -487,14 +453,13 @@ def shadowed_variable(it: Container) -> Seen:
 @advises("Correct the reference's name and key, or create what it names; " + _RESTART)
 def optional_reference(it: Container) -> Seen:
     """An optional ConfigMap, Secret or key is missing."""
-    for reference in it.config.references(optional=True, with_volumes=True):
+    references = it.config.references(optional=True, with_volumes=True)
+    for reference in references:
         target = it.facts.get(reference.target)
         keys = list((target or {}).get("data") or ())
         if it.facts.is_missing(reference.target) or (target and reference.key and reference.key not in keys):
             near = {} if target else it.facts.near_miss(reference.target)
-            if near.get("closest") in {
-                str(each.target) for each in it.config.references(optional=True, with_volumes=True)
-            }:
+            if near.get("closest") in {str(each.target) for each in references}:
                 near = {}  # it names that one too, so this is a spare and no misspelling
             is_typo = near.get("closest") or wording.closest(reference.key, keys)
             weight = SUSPECT if is_typo and (it.state is not State.FINE or it.lines) else HINT
@@ -522,7 +487,6 @@ def missing_object(it: Container) -> Seen:
 @cause("StaleConfiguration")
 @says("{target} was changed after container {it.name} started, and variables and subPaths are never updated")
 @shows("changed at {changed}, started at {it.started}", "used by {reference.used_by}")
-@advises("If the new values are right, restart the pods to give them those (mk8s rollout restart).")
 def stale_configuration(it: Container) -> Seen:
     """A ConfigMap or Secret changed after the container had read it for good."""
     for reference, changed in it.config.outdated.values():

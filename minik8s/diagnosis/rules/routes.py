@@ -12,19 +12,14 @@ from minik8s.diagnosis.facts.requests import Answer, Lookup, PodRequest, Request
 from minik8s.diagnosis.facts.routing import NGINX
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import event_time
-from minik8s.diagnosis.rules.evidence import HINT, POSSIBLE, Seen, firm_if, seen
+from minik8s.diagnosis.rules.evidence import POSSIBLE, Seen, firm_if, seen
 from minik8s.diagnosis.rules.table import UNKNOWN, advises, cause, note, says, shows, symptom
 
 #: Warnings on an Ingress that rules check against the objects themselves, since an event outlives its cause.
 _RECOMPUTED = ("IngressClassNotFound", "BackendNotServed", "PathTaken", "CertificateNotServed")
-_LIMITS = re.compile("source-range|auth-type|body-size|-timeout")
 _PATTERN = re.compile(r"[*()\[\]|$^]")
 _IF_RIGHT_BACKEND = "Check first that {prefix} is meant to go to this Service. If so, and it serves from /, "
 _REWRITE_TARGET = NGINX + "rewrite-target to /$2: {obj:edit}"
-_advises_rewrite = advises(
-    "{is_ingress:if}" + _IF_RIGHT_BACKEND + "set the path to {prefix}(/|$)(.*) and " + _REWRITE_TARGET,
-    _IF_RIGHT_BACKEND + "add a URLRewrite filter with replacePrefixMatch: /: {obj:edit}",
-)
 
 
 @cause("{reason}", hop="route", proximate=True)
@@ -113,17 +108,11 @@ def tls_hosts(it: Ingress) -> Seen:
         yield seen(field="spec.tls", reason="TLSHostMismatch", bare=bare, unused=unused)
 
 
-@note("{key}: {value} may turn requests away")
-def request_limits(it: Ingress) -> Seen:
-    """An annotation limits the requests that an Ingress takes."""
-    for key, value in meta.annotations(it.obj).items():
-        if key.startswith(NGINX) and _LIMITS.search(key):
-            yield seen(HINT, key=key, value=value)
-
-
 @cause("{defect.reason}", hop="certificate")
 @says("it {defect.message}")
-@advises("Use a valid certificate for the host: mk8s create secret tls NAME{obj:flag} --cert=FILE --key=FILE")
+@advises(
+    "Make a Secret with a valid certificate, and name it: mk8s create secret tls NAME{obj:flag} --cert=FILE --key=FILE"
+)
 def bad_certificate(it: Certificate) -> Seen:
     """A certificate is malformed, does not fit its key, is out of date, or is for other hosts."""
     from minik8s.diagnosis.facts import certificates  # noqa: PLC0415 - cryptography is slow to import
@@ -147,10 +136,6 @@ def backend_port(it: Forward) -> Seen:
 @cause("{reason}", hop="route")
 @says("{is_tls:if}{it.route} sends plain HTTP to port {it.port.number} of {it.service}, which looks like HTTPS")
 @says("{it.route} goes to port {it.port} of {it.service}, but HTTP needs TCP")
-@advises(
-    "{is_tls:if}If the pods speak TLS there, set the annotation " + NGINX + "backend-protocol: HTTPS.",
-    "Use a TCP port.",
-)
 def backend_protocol(it: Forward) -> Seen:
     """A route sends HTTP to a port that is meant for UDP or for TLS."""
     if it.port and it.client != ANYBODY:
@@ -172,7 +157,8 @@ def _not_found(route: routing.Route, server: Container) -> str:
 
 @cause("PathNotRewritten")
 @says("the path is not rewritten: the application gets requests with the prefix {prefix}, and answers 404")
-@_advises_rewrite
+@advises("{is_ingress:if}" + _IF_RIGHT_BACKEND + "set the path to {prefix}(/|$)(.*) and " + _REWRITE_TARGET)
+@advises(_IF_RIGHT_BACKEND + "add a URLRewrite filter with replacePrefixMatch: /: {obj:edit}")
 def prefix_not_found(it: Forward | Answer) -> Seen:
     """An application answers 404 to the prefix that a route passes on."""
     route = it.route
@@ -183,27 +169,8 @@ def prefix_not_found(it: Forward | Answer) -> Seen:
             yield seen(obj=route.owner, field=route.field, hop="route" if lines else "request", log=lines, **values)
 
 
-@cause("PathNotRewritten")
-@says("the prefix {prefix} is not stripped, and nothing in the application's command, configuration or log mentions it")
-@shows("to see what it answers, ask about the URL with --request")
-@_advises_rewrite
-def prefix_unknown(it: Forward) -> Seen:
-    """A route passes on a prefix that its application shows no sign of knowing. Alone, it is only a note."""
-    servers = it.prefixed_servers
-    texts = [
-        f"{each.spec} {each.log} {each.config.variables} {[each.config.files(mount) for mount in each.mounts]}"
-        for each in servers
-    ]
-    prefix = it.route.path.rstrip("/")
-    if servers and not any(prefix in text for text in texts):
-        yield seen(HINT, field=it.route.field, prefix=prefix, is_ingress=it.ref.kind == "Ingress")
-
-
 @cause("{reason}", hop="route", proximate=True)
 @says("{is_loose:if}it is attached to no Gateway", "no controller has accepted it")
-@advises(
-    "{is_loose:if}Name a Gateway in parentRefs.", "If this lasts, check that its Gateway's controller runs: mk8s status"
-)
 def route_not_attached(it: HTTPRoute) -> Seen:
     """An HTTPRoute names no Gateway, or no controller has answered it."""
     if not it.spec.get("parentRefs"):
@@ -214,7 +181,6 @@ def route_not_attached(it: HTTPRoute) -> Seen:
 
 @cause("NotAccepted", hop="route")
 @says("its controller, {controller}, has not accepted it")
-@advises("Install that controller, or use a class with controllerName " + routing.CONTROLLERS[1] + ".")
 def class_not_accepted(it: Gateway) -> Seen:
     """No controller has accepted a Gateway's class."""
     if it.gateway_class and not meta.condition_is_true(it.gateway_class, "Accepted"):
@@ -259,9 +225,6 @@ def no_such_path(it: Request) -> Seen:
 @cause("{reason}", hop="route")
 @says("it has no {scheme} listener on port {it.url.port}, only {listeners}")
 @says("the ingress controller listens on the ports {ports}, not on {it.url.port}")
-@advises(
-    "{listeners:if}Add such a listener, or correct the URL.", "Use one of those: the backend's port is not published."
-)
 def no_such_listener(it: Request) -> Seen:
     """Neither the Gateway nor the ingress controller listens on the port of a request."""
     scheme = it.url.scheme.upper()

@@ -16,7 +16,6 @@ def _weight(it: Claim) -> Weight:
 
 @cause("ClaimLost")
 @says("its volume {it.spec[volumeName]} is gone or taken")
-@advises("Restore the PersistentVolume under its old name.")
 def claim_lost(it: Claim) -> Seen:
     """A claim has lost its volume."""
     if it.phase == "Lost":
@@ -79,25 +78,6 @@ def waits_for_pod(it: Claim) -> Seen:
     """A claim waits for its first pod, and there is none."""
     if it.needs_volume and it.waits_for_pod and not it.users:
         yield seen(SUSPECT)
-
-
-@cause("PreparedVolumeUnused")
-@says("it got a new, empty volume of the class {it.class_name}, while {volume}, which would fit it, is still Available")
-@shows("that volume has the class {other}", "a claim that names no class gets the default one")
-@advises('To use that volume, mount a new claim with storageClassName: "{other}".')
-@advises('To use that volume, mount a new claim with storageClassName: "".')
-def prepared_volume_unused(it: Claim) -> Seen:
-    """A claim was given a new volume, while one of a related name, which differs only in its class, is unused."""
-    if it.phase != "Bound" or it.spec.get("volumeName") != f"pvc-{meta.uid(it.obj)}":
-        return
-    for volume in it.facts.all("PersistentVolume"):
-        other = volume["spec"].get("storageClassName", "")
-        is_free = (volume.get("status") or {}).get("phase") == "Available"
-        if is_free and other != it.class_name and len(it.misfits(volume)) == 1:
-            words = set(meta.name(volume).split("-"))
-            is_related = not words.isdisjoint([it.namespace, *it.name.split("-")])
-            if is_related:
-                yield seen(SUSPECT, field="spec.storageClassName", volume=volume, other=other)
 
 
 @cause("NotResized", proximate=True)

@@ -3,7 +3,7 @@
 import re
 
 from minik8s.api import hollow
-from minik8s.apimachinery import cron, meta, quantity
+from minik8s.apimachinery import cron, meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import wording
 from minik8s.diagnosis.facts import network, podspec, verdicts, workloads
@@ -15,7 +15,6 @@ from minik8s.diagnosis.facts.workloads import (
     DaemonSet,
     Deployment,
     Job,
-    Quota,
     StatefulSet,
     Workload,
 )
@@ -118,7 +117,7 @@ def rollout_stuck(it: Deployment | Pod) -> Seen:
         behind = [] if it.is_settled else it.newest
     else:
         is_failing = it.is_asked_about and not meta.condition_is_true(it.obj, "Ready")
-        behind = list(filter(None, [is_failing and it.facts.controller(it.obj, "ReplicaSet")]))
+        behind = [owner] if is_failing and (owner := it.facts.controller(it.obj, "ReplicaSet")) else []
     for newest in behind:
         if older := workloads.serving_predecessor(it.facts, newest):
             changes = podspec.changes(older["spec"]["template"]["spec"], newest["spec"]["template"]["spec"])
@@ -303,22 +302,6 @@ def outdated_job(it: CronJob) -> Seen:
         yield seen(obj=job, changes=changes)
 
 
-@cause("JobsOverlap")
-@says("{count} of its Jobs run at once: each takes longer than the time between two runs")
-@advises("Set concurrencyPolicy to Forbid or Replace, and activeDeadlineSeconds in the jobTemplate.")
-def jobs_overlap(it: CronJob) -> Seen:
-    """Several of a CronJob's Jobs run at once."""
-    if len(it.active) > 1 and it.spec.get("concurrencyPolicy") == "Allow":
-        yield seen(SUSPECT, field="spec.concurrencyPolicy", count=len(it.active))
-
-
-@note('"{it.spec[schedule]}" is next due at {due}')
-def next_run(it: CronJob) -> Seen:
-    """When a CronJob that was asked about runs next."""
-    if it.is_asked_about and not it.spec.get("suspend") and not any(bad_schedule.function(it)):
-        yield seen(due=meta.format_time(it.next_run(it.facts.now) or it.facts.now))
-
-
 # -- autoscalers, budgets and quotas ----------------------------------------------------------------------------------
 
 
@@ -429,12 +412,3 @@ def budget_unusable(it: Budget) -> Seen:
             yield seen(SUSPECT, reason="OverlappingBudgets", other=other, pod=shared[0])
     if (condition := meta.get_condition(it.obj, "DisruptionAllowed") or {}).get("reason") == "SyncFailed":
         yield seen(SUSPECT, reason="SyncFailed", message=condition.get("message"))
-
-
-@note("it is used up for {full}")
-def quota_used_up(it: Quota) -> Seen:
-    """A quota is used up."""
-    used = it.status.get("used") or {}
-    hard = it.status.get("hard") or {}
-    if full := [key for key in hard if key in used and quantity.compare(used[key], hard[key]) >= 0]:
-        yield seen(full=[f"{key} {used[key]}/{hard[key]}" for key in full])

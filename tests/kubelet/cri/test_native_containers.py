@@ -65,6 +65,9 @@ async def test_a_program_that_the_kernel_refuses_starts_and_fails(native: Node, 
     assert Path(status.log_path).read_text().endswith(" stderr F exec /text: exec format error\n")
     container = await native.run(sandbox, "sleep 600", mounts=mounts)
     assert await native.runtime.exec_sync(container, ["/text"], 60) == (b"", b"exec /text: exec format error\n", 1)
+    (tmp_path / "text").write_bytes(b"#!/bin/sh\r\n")
+    _, error, _ = await native.runtime.exec_sync(container, ["/text"], 60)
+    assert error == b"exec /text: no such file or directory (its #! line ends in a carriage return)\n"
 
 
 @pytest.mark.parametrize(
