@@ -7,8 +7,10 @@ import shlex
 from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
+from unittest import mock
 
 from minik8s.diagnosis import Url, trace_request
+from minik8s.diagnosis.facts import requests
 from minik8s.kubeclient.rest import ApiError
 from tests.diagnosis.manifests import claim, mounting, obj, pod, pod_spec, service, serving, workload
 from tests.diagnosis.memory import env, flat
@@ -42,7 +44,8 @@ def _reference(each):
 
 def _ask(cluster, question, namespace):
     if "://" in question:
-        return cluster._background.run(trace_request(cluster.client, Url.parse(question), namespace, send=True))
+        with mock.patch.object(requests, "_resolve", mock.AsyncMock(return_value=[])):  # ask no name server
+            return cluster._background.run(trace_request(cluster.client, Url.parse(question), namespace, send=True))
     return cluster.why(question, namespace)
 
 
@@ -71,10 +74,12 @@ def _change(cluster, before, after, namespace):
 
 def _assert_works(cluster, question, objects, namespace):
     """A program that checks the result has succeeded, a request is answered, or else ``why`` finds nothing."""
-    checks = [each for each in objects if each["kind"] == "Pod" and each["spec"].get("restartPolicy") == "Never"]
+    checks = [each for each in objects if each["kind"] == "Job" or "restartPolicy" in each.get("spec", ())]
     for each in checks:
-        phase = cluster.get(_reference(each), namespace)["status"]["phase"]
-        assert phase == "Succeeded", cluster.why(_reference(each), namespace).text()
+        status = cluster.get(_reference(each), namespace).get("status", {})
+        assert status.get("phase") == "Succeeded" or status.get("succeeded"), cluster.why(
+            _reference(each), namespace
+        ).text()
     if question.startswith("cronjob/") and objects[0]["spec"]["schedule"] == "* * * * *":
         assert any(each["status"]["phase"] != "Pending" for each in cluster.list("pods", namespace=namespace))
     if not checks:
@@ -311,9 +316,10 @@ def checking_host(headers):
 
 def reading_settings(name):
     """A program that reads the ConfigMap ``settings`` from the API server."""
-    script = """curl -sS --cacert ca.crt -H "Authorization: Bearer $(cat token)" \\
-        "https://$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT/api/v1/namespaces/$(cat namespace)/configmaps/settings" |
-        grep message && exit 1; true"""
+    script = """api=https://$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT/api/v1/namespaces/$(cat namespace)
+        until answer=$(curl -s --cacert ca.crt -H "Authorization: Bearer $(cat token)" $api/configmaps/settings) &&
+            printf %s "$answer" | grep -q 'NotFound\\|"ConfigMap"'; do sleep 1; done
+        ! printf %s "$answer" | grep message"""
     grant = binding()
     del grant["subjects"][0]["namespace"]
     reader = run(script, workingDir="/var/run/secrets/kubernetes.io/serviceaccount")
@@ -488,7 +494,9 @@ REAL = {
     "lock_held": Edit("deployment/web", "Recreate", locking, "30d", COMMAND, first="15d"),
     "service_link": Edit(
         "pod/web", "enableServiceLinks: false",
-        lambda on: [service("shop", "web"), run('[ "${SHOP_PORT:-80}" -gt 0 ]', {"enableServiceLinks": on})], True, False),
+        lambda on: [service("shop", "web"), run(  # a container that starts before its kubelet sees the Service starts again
+            f'[ "${{SHOP_PORT:-{0 if on else 80}}}" -gt 0 ]', {"enableServiceLinks": on, "restartPolicy": "OnFailure"})],
+        True, False),
     "unexpanded": Edit(
         "pod/web", "Move LATE above EARLY", lambda given: run('ls "$EARLY"', env=given), env(EARLY="$(LATE)", LATE="/"),
         env(LATE="/", EARLY="$(LATE)")),
@@ -532,11 +540,12 @@ REAL = {
     "scheduler_bypassed": Edit(
         "pod/web", "nodeSelector: {kubernetes.io/hostname: node-1}", lambda spec: [claim("data"), using(**spec)],
         NODE_1, {"nodeSelector": {"kubernetes.io/hostname": "node-1"}}),
-    "pod_failed": Edit("pod/web", "Raise activeDeadlineSeconds", lambda n: run("sleep 4", {"activeDeadlineSeconds": n}), 1, 1000),
+    "pod_failed": Edit(
+        "pod/web", "Raise activeDeadlineSeconds, or make the work faster",
+        lambda n: run(f"sleep {1000 - n}", {"activeDeadlineSeconds": n}), 1, 1000),
     "job_failed": Edit(
-        "job/web", "Raise activeDeadlineSeconds",
-        lambda n: workload("Job", "web", pod_spec(f"sleep 4 # within {n}", {"restartPolicy": "Never"}),
-            activeDeadlineSeconds=n), 1, 1000),
+        "job/web", "Raise activeDeadlineSeconds or make the work faster",
+        lambda n: workload("Job", "web", run(f"sleep {1000 - n}")["spec"], activeDeadlineSeconds=n), 1, 1000),
     "unknown_target_kind": Edit("hpa/web", "Write apiVersion apps/v1", autoscaled, "extensions/v1beta1", "apps/v1"),
     "missing_request": Edit("hpa/web", "Add resources.requests.memory", lambda size: autoscaled(request=size), "", "100Mi"),
     "no_metrics_api": Edit("hpa/web", "scale by a resource metric", lambda metric: autoscaled(metric=metric), REQUESTS, {}),
@@ -555,7 +564,7 @@ REAL = {
         lambda spec: [service("db", "db", 8080) | {"spec": {"selector": {"app": "db"}, "ports": [{"port": 8080}], **spec}},
                       pod("db", serving("0.0.0.0"), {"hostname": "one", "subdomain": "db"}), caller("one.db:8080")], {},
                       {"clusterIP": "None"}),
-    "stale_address": Edit("pod/web", "Use a Service's name", lambda host: [server(), caller(host)], "10.96.255.254:80", "db"),
+    "stale_address": Edit("pod/web", "Use a Service's name", lambda host: [server(), caller(host)], "10.96.0.254:80", "db"),
     "calls_localhost": Edit("pod/web", "such as db:80", lambda host: [server(), caller(host)], "localhost:8080", "db:80"),
     "no_such_port": Edit("pod/web", "Connect to port 80", lambda host: [server(), caller(host)], "db:8080", "db:80"),
     "selects_no_pod": Edit("service/db", "labels agree", lambda app: [server(app=app), caller("db")], "bd", "db"),
