@@ -18,7 +18,7 @@ from typing import Any, NamedTuple, cast
 import orjson
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from minik8s.cli.dashboard import creating, describing, draining, editing, forwarding, rollback, secrets, steps
+from minik8s.cli.dashboard import creating, describing, draining, editing, forwarding, ingress, rollback, secrets, steps
 from minik8s.cli.dashboard.processes import LocalProcesses
 from minik8s.cli.localcluster import componentstates
 from minik8s.cli.printers import tracerows
@@ -61,6 +61,7 @@ class Calls:
             "apply": partial(editing.apply, self._client),
             "changed": partial(editing.changed_since, self._client),
             "create": partial(creating.create, session),
+            "mayCreate": partial(creating.refusal, session),
             "describe": partial(describing.describe, session),
             "reveal": partial(secrets.reveal, self._client),
             "history": partial(rollback.history, session),
@@ -113,6 +114,7 @@ class Calls:
             "exec": partial(self._exec, shell_input),
             "drain": partial(draining.drain, self._session),
             "forward": partial(forwarding.forward, self._session),
+            "ingress": partial(ingress.open_ingress, self._session),
         }
         try:
             if call in streaming:
@@ -134,6 +136,7 @@ class Calls:
             "server": session.config.server,
             "namespace": session.namespace,
             "namespaceChosen": bool(session.options.namespace) or session.namespace != "default",
+            "opensPorts": forwarding.opens_ports(),
         }
 
     async def _stopped(self) -> componentstates.States:

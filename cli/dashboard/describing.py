@@ -3,7 +3,6 @@
 import textwrap
 from typing import Any
 
-from minik8s.apimachinery.meta import Object
 from minik8s.cli.dashboard import secrets
 from minik8s.cli.describers import describer_of
 from minik8s.cli.describers.generic import describe_generic
@@ -22,9 +21,6 @@ class _FieldWriter(PrefixWriter):
         super().__init__()
         self._fields: list[tuple[str, list[str]]] = []
 
-    def labels_and_annotations(self, metadata: Object) -> None:
-        pass
-
     def line(self, level: int, *cells: Any) -> None:
         super().line(level, *cells)
         line = self._lines.pop()
@@ -38,6 +34,8 @@ class _FieldWriter(PrefixWriter):
         """Return each field's ``title`` and aligned ``text``. A sentence that stands by itself has no title."""
         fields = []
         for title, lines in self._fields:
+            if title in ("Labels:", "Annotations:"):
+                continue
             text = textwrap.dedent("\n".join(line.rstrip() for line in align(lines)))
             is_sentence = not lines and not title.endswith(":")
             fields.append({"title": "", "text": title} if is_sentence else {"title": title.rstrip(":"), "text": text})

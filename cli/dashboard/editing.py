@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.dashboard import conflicts, secrets
+from minik8s.cli.dashboard import conflicts, refusals, secrets
 from minik8s.cli.printers.printing import dump_yaml, without_managed_fields
 from minik8s.cli.resource import manifests, patching
 from minik8s.cli.util.errors import CliError
@@ -49,7 +49,8 @@ async def apply(
     Return the ``diff``, the ``conflicts`` and ``applied``.
     """
     original = _parse(opened)
-    patch, content_type = _patch(original, _parse(edited))
+    modified = _parse(edited)
+    patch, content_type = _patch(original, modified)
     is_secret = secrets.holds_secrets(path)
     if is_secret:
         secrets.refuse_placeholders(patch)
@@ -75,9 +76,9 @@ async def apply(
         except ApiError as error:
             if error.conflict:
                 continue
-            if is_secret:
-                raise ApiError(error.code, {"message": secrets.conceal_message(error.message, live)}) from None
-            raise
+            message = refusals.explain(error, modified)
+            message = secrets.conceal_message(message, live) if is_secret else message
+            raise ApiError(error.code, {"message": message}) from None
     raise CliError("the object keeps changing; try again")
 
 

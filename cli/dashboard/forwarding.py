@@ -6,7 +6,7 @@ The port is another origin than the dashboard's, so what the application serves 
 import asyncio
 import contextlib
 import os
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -26,7 +26,27 @@ async def forward(session: Session, path: str, port: str) -> AsyncGenerator[byte
     """Yield the number of a local port that leads to a port of the Service, Pod or workload at ``path``, and serve it
     until cancelled. Each connection chooses its pod, so the port outlasts a rollout. Raises CliError if none runs.
     """
-    if os.environ.get(PUBLISHED_PORT):
+
+    async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await relay(session, *await _target(session, path, port), reader, writer)
+
+    async with listening(carry) as local_port:
+        await _target(session, path, port)
+        yield b"%d" % local_port
+        await asyncio.Event().wait()
+
+
+def opens_ports() -> bool:
+    """Return whether the browser can reach a port that this process opens."""
+    return not os.environ.get(PUBLISHED_PORT)
+
+
+@contextlib.asynccontextmanager
+async def listening(
+    carry: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]],
+) -> AsyncIterator[int]:
+    """Yield a free loopback port, and pass its connections to ``carry``. An error that it raises becomes a 502."""
+    if not opens_ports():
         raise CliError(
             "a dashboard in a container cannot open ports on your machine: "
             "give the application a NodePort Service, or run ./mk8s dashboard outside the container"
@@ -35,11 +55,11 @@ async def forward(session: Session, path: str, port: str) -> AsyncGenerator[byte
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            await relay(session, *await _target(session, path, port), reader, writer)
+            await carry(reader, writer)
         except (ApiError, CliError, TransportError) as error:
             writer.write(f"HTTP/1.0 502 Bad Gateway\r\nContent-Type: text/plain\r\n\r\nmk8s: {error}\n".encode())
         except OSError:
-            pass  # the browser has closed the connection
+            pass  # one end has closed the connection
         finally:
             writer.close()
 
@@ -48,11 +68,9 @@ async def forward(session: Session, path: str, port: str) -> AsyncGenerator[byte
         connections.add(task)
         task.add_done_callback(connections.discard)
 
-    await _target(session, path, port)
     with contextlib.closing(await asyncio.start_server(connected, "127.0.0.1", 0)) as server:
         try:
-            yield b"%d" % server.sockets[0].getsockname()[1]
-            await asyncio.Event().wait()
+            yield server.sockets[0].getsockname()[1]
         finally:
             for task in connections:
                 task.cancel()

@@ -53,7 +53,12 @@ def _same_origin(connection: HTTPConnection) -> bool:
     host = connection.headers.get("host", "")
     own = f"http://{host}"
     origin = connection.headers.get("origin", own if connection.scope["type"] == "http" else "")
-    return host.partition(":")[0] in _LOOPBACK and origin == own
+    return is_loopback(host) and origin == own
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether a Host header names this machine's loopback, with any port."""
+    return host.partition(":")[0] in _LOOPBACK
 
 
 def _owner(client_port: int, server_port: int) -> int | None:

@@ -29,14 +29,16 @@ async def history(session: Session, path: str) -> list[dict[str, Any]]:
     return entries
 
 
-async def roll_back(session: Session, path: str, revision: int) -> None:
-    """Give the workload at ``path`` the pod template of one of its revisions."""
+async def roll_back(session: Session, path: str, uid: str, revision: int) -> Any:
+    """Give the workload at ``path`` the pod template of one of its revisions, and return it."""
     workload = await session.client.json("GET", path)
+    if workload["metadata"]["uid"] != uid:
+        raise CliError(f"{meta.name(workload)} was deleted and created again, so nothing was changed")
     if workload["spec"].get("paused"):
         raise CliError(f"It is paused. Resume it first: mk8s rollout resume {Ref.from_object(workload).arguments}")
     snapshot = (await revisions(session, workload)).get(revision)
     if snapshot is None:
         raise CliError(f"revision {revision} is no longer in the history")
-    patch = undo_patch(workload, snapshot)
+    patch = [{"op": "test", "path": "/metadata/uid", "value": uid}, *undo_patch(workload, snapshot)]
     params = {"fieldManager": "mk8s-dashboard"}
-    await session.client.request("PATCH", path, body=patch, content_type=JSON_PATCH, params=params)
+    return await session.client.json("PATCH", path, body=patch, content_type=JSON_PATCH, params=params)

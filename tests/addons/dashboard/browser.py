@@ -56,6 +56,16 @@ def serving(environment, *flags):
             process.kill()
 
 
+@contextlib.contextmanager
+def with_ticket(environment, folder):
+    """Serve with a $BROWSER that records its argument, and yield the printed address and that argument."""
+    program, record = folder / "browser", folder / "argument"
+    program.write_text(f'#!/bin/sh\necho "$1" >{record}\n')
+    program.chmod(0o755)
+    with serving({**environment, "BROWSER": str(program)}, "--open") as address:
+        yield address, eventually(lambda: record.read_text().strip(), "a browser", ignoring=(FileNotFoundError,))
+
+
 def _without_netlink():
     """Return a function that denies routing netlink sockets to the calling process and its children.
 

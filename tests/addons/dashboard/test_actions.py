@@ -10,12 +10,12 @@ import pytest
 from selenium.webdriver.common.keys import Keys
 
 from tests.addons.dashboard.browser import serving
+from tests.addons.dashboard.steps import MARKUP, config, deployment, paste, pod, replace_line
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.cluster, pytest.mark.binary("chromium", "chromedriver")]
 
 WEB = "object/deployments.apps/default/web"
-MARKUP = "<img id=planted src=x onerror=alert(1)><script>alert(2)<\\/script>{{7*7}}"
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 #: Collects every message of the gateway in ``window.received``, from the page's next call on.
 RECORD_GATEWAY = """
@@ -28,48 +28,6 @@ WebSocket.prototype.send = function (message) {
 };
 return import(`${location.pathname}gateway.js`).then(({ call }) => call("session"));
 """
-PASTE = """
-const clipboardData = new DataTransfer();
-clipboardData.setData("text/plain", arguments[0]);
-document.activeElement.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true }));
-"""
-
-
-def pod(name, script, **metadata):
-    container = {
-        "name": "main",
-        "image": "mk8s.local/host",
-        "command": ["sh", "-c", script],
-        "env": [{"name": "TEXT", "value": MARKUP}],
-    }
-    spec = {"terminationGracePeriodSeconds": 0, "containers": [container]}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, **metadata}, "spec": spec}
-
-
-def deployment(name, replicas, of):
-    template = {"metadata": {"labels": {"app": name}}, "spec": of["spec"]}
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}, "template": template}
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
-
-
-def config(name, **data):
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
-
-
-def replace_line(browser, number, text):
-    """Type over a line of the editor, keeping its indentation."""
-    browser.find(".cm-content").click()
-    browser.press(Keys.CONTROL, Keys.HOME)
-    browser.press(*[Keys.DOWN] * (number - 1), Keys.END, Keys.SHIFT, Keys.HOME)
-    browser.press(text)
-
-
-def paste(browser, text):
-    """Replace the editor's text."""
-    eventually(lambda: browser.find(".cm-content").is_displayed(), "the editor")
-    browser.find(".cm-content").click()
-    browser.press(Keys.CONTROL, "a", Keys.NULL, Keys.DELETE)
-    browser.run(PASTE, text)
 
 
 def test_scale_restart_and_delete_change_the_cluster(browser, address, shop):
@@ -116,7 +74,8 @@ def test_node_is_cordoned_drained_and_uncordoned(browser, address, shop):
         assert shop.get("pod/lodger")["metadata"].get("deletionTimestamp") is None
         browser.find("dialog input").click()
         browser.click("Drain", "dialog button")
-        browser.shows("Drained spare", within=".notices")
+        browser.shows("node/spare drained", "Drained spare", within="dialog")
+        browser.click("Close")
         assert "lodger" not in [each["metadata"]["name"] for each in shop.list("pods")]
     finally:
         browser.open(address, "list/nodes")
@@ -175,7 +134,7 @@ def test_link_opens_the_application_through_a_forwarded_port(browser, address, s
     spec = {"selector": {"app": "site"}, "ports": [{"port": 80, "targetPort": "http"}]}
     shop.apply(site, {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "site"}, "spec": spec})
     browser.open(address, "object/ingresses.networking.k8s.io/default/front")
-    browser.shows("http://shop.example/old")
+    browser.shows("http://shop.example/old", "No ingress controller has given it an address")
     assert browser.find(".links a").get_attribute("href") == "http://shop.example/"
     shop.wait_for("pod/site", "Ready", timeout=120)
     browser.open(address, "object/services/default/site")
@@ -198,27 +157,30 @@ def test_link_opens_the_application_through_a_forwarded_port(browser, address, s
 
 
 def test_logs_of_all_pods_are_merged_and_searched_and_saved_whole(browser, address, shop, tmp_path):
-    shop.apply(deployment("chorus", 2, pod("", "echo needle; seq -f 'hay %g' 1500; exec sleep infinity")))
+    shop.apply(deployment("chorus", 2, pod("", "printf 'needle \\377\\n'; seq -f 'hay %g' 1500; exec sleep infinity")))
     eventually(lambda: len(shop.list("pods", "app=chorus")) == 2, "two pods")
     names = [each["metadata"]["name"] for each in shop.list("pods", "app=chorus")]
     for name in names:
         shop.wait_for(f"pod/{name}", "Ready", timeout=120)
-        eventually(lambda name=name: "hay 1500" in shop.kubectl("logs", name), "the whole output", interval=0.5)
+        eventually(
+            lambda name=name: "hay 1500" in shop.kubectl("logs", name, "--tail=1"), "the whole output", interval=0.5
+        )
     browser.open(address, "object/deployments.apps/default/chorus/logs")
     browser.shows(*(f"[{name}] hay 1500" for name in names), "The last 2,000 lines")
     assert "needle" not in browser.text()
     browser.control("Filter lines").send_keys("needle")
-    browser.shows(*(f"[{name}] needle" for name in names), "2 matching lines in the whole log")
+    browser.shows(*(f"[{name}] needle" for name in names), "2 matching lines.", "rotated away")
 
     def saved(name):
-        browser.click("Download the whole log")
-        return eventually(lambda: (tmp_path / f"{name}.log").read_text(), name, ignoring=(FileNotFoundError,))
+        browser.click("Download the log")
+        return eventually(lambda: (tmp_path / f"{name}.log").read_bytes(), name, ignoring=(FileNotFoundError,))
 
     browser.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
-    assert saved("chorus").count("\n") == 2 * 1501
+    lines = [b"needle \xff\n", *(b"hay %d\n" % number for number in range(1, 1501))]
+    assert saved("chorus") == b"".join(f"[pod/{name}/main] ".encode() + line for name in names for line in lines)
     browser.find(f"option[value={names[1]}]").click()
     browser.shows("1 matching line")
-    assert saved(names[1]) == shop.kubectl("logs", names[1])
+    assert saved(names[1]) == b"".join(lines)
     shop.delete("deployment/chorus")
 
 
@@ -460,6 +422,11 @@ def test_user_with_view_rights_reads_workloads_and_nothing_more(browser, address
         browser.shows('User "jane" cannot', "pods/exec")
         browser.open(own, "object/serviceaccounts/default/default")
         browser.shows("Only the object's own fields are shown", "secrets is forbidden")
+        browser.open(own, "create")
+        paste(browser, json.dumps(config("refused")))
+        browser.shows("You may not create configmaps in namespace default", within=".failure")
+        assert not browser.find("button.primary").is_enabled()
+        paste(browser, "")
         browser.open(own, "list/secrets")
         browser.shows("You may not see Secrets")
         browser.open(own, "controlplane")

@@ -13,8 +13,7 @@ import websocket
 
 from minik8s.cli.dashboard import libraries
 from minik8s.cli.util.errors import CliError
-from tests.addons.dashboard.browser import serving
-from tests.waiting import eventually
+from tests.addons.dashboard.browser import serving, with_ticket
 
 pytestmark = pytest.mark.cluster
 
@@ -37,16 +36,6 @@ def call(address, name, **arguments):
         connection.send(json.dumps({"id": 1, "call": name, "arguments": arguments}))
         head, _, payload = connection.recv().partition(b"\n")
     return head.split()[1].decode(), json.loads(payload)
-
-
-@contextlib.contextmanager
-def with_ticket(shop, folder):
-    """Serve with a $BROWSER that records its argument, and yield the printed address and that argument."""
-    program, record = folder / "browser", folder / "argument"
-    program.write_text(f'#!/bin/sh\necho "$1" >{record}\n')
-    program.chmod(0o755)
-    with serving({**shop.environment, "BROWSER": str(program)}, "--open") as address:
-        yield address, eventually(lambda: record.read_text().strip(), "a browser", ignoring=(FileNotFoundError,))
 
 
 def test_page_comes_from_the_api_server_under_a_strict_policy(address, shop):
@@ -92,7 +81,7 @@ def test_no_api_path_or_other_file_is_served_over_http(address, path):
 
 
 def test_browser_gets_a_ticket_that_works_once_instead_of_the_secret(shop, tmp_path):
-    with with_ticket(shop, tmp_path) as (address, ticket):
+    with with_ticket(shop.environment, tmp_path) as (address, ticket):
         assert urlsplit(address).path not in ticket
         assert get(ticket).headers["location"] == urlsplit(address).path
         assert get(ticket).status_code == 403
@@ -101,7 +90,7 @@ def test_browser_gets_a_ticket_that_works_once_instead_of_the_secret(shop, tmp_p
 @pytest.mark.root
 @pytest.mark.binary("curl")
 def test_ticket_is_useless_to_another_user(shop, tmp_path):
-    with with_ticket(shop, tmp_path) as (_, ticket):
+    with with_ticket(shop.environment, tmp_path) as (_, ticket):
         command = ["curl", "--silent", "--include", "--noproxy", "*", ticket]
         assert b" 403 " in subprocess.run(command, user=65534, cwd="/", capture_output=True, check=True).stdout
         assert get(ticket).status_code == 303
@@ -138,6 +127,62 @@ def test_edit_that_is_not_the_opened_object_is_refused(address, edit, message):
     kind, error = call(address, "review", path=path, opened=text, edited=edit(text))
     assert (kind, error["code"]) == ("error", 400)
     assert message in error["message"]
+
+
+def test_create_checks_the_objects_of_a_namespace_that_the_text_defines(address, shop):
+    def text(port):
+        inside = {"name": "part", "namespace": "pasted"}
+        objects = [
+            {"kind": "Namespace", "metadata": {"name": "pasted"}},
+            {"kind": "ConfigMap", "metadata": inside},
+            {"kind": "Service", "metadata": inside, "spec": {"ports": [{"port": port}]}},
+        ]
+        return "\n".join(json.dumps({"apiVersion": "v1", **each}) for each in objects)
+
+    kind, error = call(address, "create", text=text(99999), namespace="default")
+    assert kind == "error"
+    assert error["message"].startswith('nothing was created: Service "part" is invalid')
+    assert call(address, "request", method="GET", path="/api/v1/namespaces/pasted")[1]["code"] == 404
+    _, results = call(address, "create", text=text(80), namespace="default")
+    call(address, "request", method="DELETE", path="/api/v1/namespaces/pasted")
+    assert [(each["namespace"], each["error"]) for each in results] == [("", ""), ("pasted", ""), ("pasted", "")]
+
+
+@pytest.mark.parametrize(
+    ("path", "old", "new", "message"),
+    [
+        ("/apis/example.com/v1/namespaces/default/teapots/typo", "spec:", "spek:", 'unknown field "spek"'),
+        (
+            "/api/v1/namespaces/default/secrets/password",
+            "type: Opaque",
+            "type: Opaque\nstringData: {pin: 1234}",
+            "stringData.pin must be a string, not a number; put it in quotes",
+        ),
+        (
+            "/apis/apps/v1/namespaces/default/deployments/web",
+            "- -c",
+            "- 8080",
+            "spec.template.spec.containers[0].command[1] must be a string, not a number; put it in quotes",
+        ),
+    ],
+)
+def test_edit_that_cannot_be_decoded_names_its_field_first(address, shop, path, old, new, message):
+    shop.apply({"apiVersion": "example.com/v1", "kind": "Teapot", "metadata": {"name": "typo"}, "spec": {"cups": 1}})
+    _, text = call(address, "yaml", path=path)
+    _, error = call(address, "review", path=path, opened=text, edited=text.replace(old, new))
+    shop.delete("teapot/typo")
+    assert error["message"] == message
+
+
+def test_description_leaves_labels_and_annotations_to_the_page(address):
+    _, described = call(address, "describe", path="/apis/networking.k8s.io/v1/namespaces/default/ingresses/front")
+    titles = {field["title"] for field in described["fields"]}
+    assert titles & {"Rules", "Labels", "Annotations"} == {"Rules"}
+
+
+def test_rollback_spares_a_newer_object_of_the_same_name(address):
+    path = "/apis/apps/v1/namespaces/default/deployments/web"
+    assert "created again" in call(address, "rollback", path=path, uid="earlier", revision=1)[1]["message"]
 
 
 def test_tab_that_closes_amid_its_calls_disturbs_nothing(shop):

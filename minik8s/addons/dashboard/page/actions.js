@@ -1,67 +1,88 @@
 // Scale, restart, roll back, run now, cordon, drain and delete. Each is offered only to a user who has the right, and asks before it acts.
 import { ref } from "./lib/vue.js";
-import { confirm, notify } from "./dialogs.js";
+import { confirm } from "./dialogs.js";
 import { el, h } from "./dom.js";
 import { count } from "./format.js";
 import { api, call, start } from "./gateway.js";
-import { KINDS, apiPath, listHref, objectHref } from "./kinds.js";
+import { KINDS, apiPath, fieldsEqual, listHref, objectHref } from "./kinds.js";
 import { can } from "./live.js";
+import { terminating } from "./status.js";
 import { button, checkbox, diffView, scroller, select } from "./widgets.js";
 
-const patch = (path, body) => api("PATCH", path, { body, content_type: "application/merge-patch+json", params: { fieldManager: "mk8s-dashboard" } });
 const where = ({ namespace }) => (namespace ? [" in namespace ", el("strong", namespace)] : "");
 
-async function scale(kind, { metadata, spec }) {
-  const path = apiPath(kind, metadata.namespace, metadata.name, "scale");
-  // A custom kind keeps its replicas in any field.
-  const current = spec?.replicas ?? (await api("GET", path).then((found) => found.spec.replicas ?? 0, () => ""));
+/** Merge `spec` into an object, and return the result. The uid keeps us from changing a newer object of the same name. */
+const patch = (kind, { namespace, name, uid }, spec, subresource) =>
+  api("PATCH", apiPath(kind, namespace, name, subresource), { body: { metadata: { uid }, spec }, content_type: "application/merge-patch+json", params: { fieldManager: "mk8s-dashboard" } });
+
+/** Go to another view, unless the user has left the object's page while the request was on its way. */
+function leave(kind, metadata, href) {
+  if (`${location.hash}/`.startsWith(`${objectHref(kind, metadata)}/`)) location.hash = href;
+}
+
+function scale(kind, { metadata }) {
   const owner = metadata.ownerReferences?.find((reference) => reference.controller);
+  const unknown = (error) => (error.code === 403 ? "" : Promise.reject(error)); // a user may have only the right to patch
   confirm({
     title: `Scale ${metadata.name}`,
     verb: "Scale",
-    body: () => [
+    load: () => api("GET", apiPath(kind, metadata.namespace, metadata.name, "scale")).then(({ spec }) => spec.replicas ?? 0, unknown),
+    body: (defaultValue) => [
       owner ? el("p", `${owner.kind} ${owner.name} controls this ${kind.kind}, and may undo the change.`) : "",
-      el("label.field.stacked", el("span", "Replicas"), h("input", { name: "replicas", type: "number", min: 0, max: 2 ** 31 - 1, required: true, defaultValue: current })),
+      el("label.field.stacked", el("span", "Replicas"),
+        h("input", { name: "replicas", type: "number", min: 0, max: 2 ** 31 - 1, required: true, defaultValue, onVnodeMounted: (node) => node.el.focus() })),
     ],
     async run(form) {
-      const replicas = Number(form.get("replicas"));
-      await patch(path, { spec: { replicas } });
-      return `Scaled ${metadata.name} to ${count(replicas, "replica")}`;
+      const { spec } = await patch(kind, metadata, { replicas: Number(form.get("replicas")) }, "scale");
+      return `${metadata.name} now asks for ${count(spec.replicas ?? 0, "replica")}`;
     },
   });
 }
 
-function restart(kind, { metadata, spec }) {
+/** Return why a workload does not replace all its pods when their template changes, or "". */
+function heldBack({ metadata: { namespace, name }, spec: { paused, replicas, updateStrategy } }) {
+  const partition = updateStrategy?.rollingUpdate?.partition;
+  if (paused) return `It is paused. Resume it first: mk8s rollout resume deployment/${name} -n ${namespace}`;
+  if (replicas === 0) return "It is scaled to zero, so it has no pods to replace.";
+  if (updateStrategy?.type === "OnDelete") return "Its update strategy is OnDelete, so a pod is replaced only when you delete it.";
+  return partition ? `Its partition is ${partition}, so the pods with a lower number stay as they are.` : "";
+}
+
+const rollout = (workload, begun) => (heldBack(workload) ? `Changed the template of ${workload.metadata.name}. ${heldBack(workload)}` : begun);
+
+function restart(kind, object) {
+  const { metadata, spec } = object;
   confirm({
     title: `Restart ${metadata.name}?`,
-    verb: "Restart",
-    body: () => el("p", `The pods of this ${kind.kind}`, where(metadata), " will be replaced, following its update strategy."),
+    verb: spec.paused ? "" : "Restart",
+    body: () => el("p", heldBack(object) || [`The pods of this ${kind.kind}`, where(metadata), " will be replaced, following its update strategy."]),
     async run() {
-      if (spec.paused) throw new Error(`It is paused. Resume it first: mk8s rollout resume deployment/${metadata.name}`);
       const annotations = { "kubectl.kubernetes.io/restartedAt": new Date().toISOString() };
-      await patch(apiPath(kind, metadata.namespace, metadata.name), { spec: { template: { metadata: { annotations } } } });
-      return `Restarting ${metadata.name}`;
+      return rollout(await patch(kind, metadata, { template: { metadata: { annotations } } }), `Restarting ${metadata.name}`);
     },
   });
 }
 
-async function rollBack(kind, { metadata }) {
-  const path = apiPath(kind, metadata.namespace, metadata.name);
-  const revisions = await call("history", { path }).catch((error) => notify(error.message));
-  if (!revisions?.length) return revisions && notify(`${metadata.name} has no earlier revision`);
-  const chosen = ref(`${revisions[0].number}`);
+function rollBack(kind, object) {
+  const { namespace, name, uid } = object.metadata, path = apiPath(kind, namespace, name), chosen = ref("");
   confirm({
-    title: `Roll ${metadata.name} back?`,
-    verb: "Roll back",
+    title: `Roll ${name} back?`,
+    verb: object.spec.paused ? "" : "Roll back",
     wide: true,
-    body: () => [
+    async load() {
+      const revisions = await call("history", { path });
+      if (!revisions.length) throw new Error(`${name} has no earlier revision`);
+      chosen.value = `${revisions[0].number}`;
+      return revisions;
+    },
+    body: (revisions) => [
       select("To revision", revisions.map(({ number, cause }) => [`${number}`, `${number}: ${cause}`]), chosen.value, (number) => (chosen.value = number)),
-      el("p.muted", "The pod template changes as follows, and the pods are replaced."),
+      el("p.muted", "The pod template changes as follows. ", heldBack(object) || "The pods are replaced."),
       diffView(revisions.find(({ number }) => `${number}` === chosen.value).diff),
     ],
     async run() {
-      await call("rollback", { path, revision: Number(chosen.value) });
-      return `Rolling ${metadata.name} back to revision ${chosen.value}`;
+      const revision = Number(chosen.value);
+      return rollout(await call("rollback", { path, uid, revision }), `Rolling ${name} back to revision ${revision}`);
     },
   });
 }
@@ -81,20 +102,20 @@ function runNow(kind, { metadata: { name, namespace, uid }, spec: { jobTemplate 
       };
       const body = { apiVersion: "batch/v1", kind: "Job", metadata, spec: jobTemplate.spec };
       const job = await api("POST", apiPath(KINDS.Job, namespace), { body, params: { fieldManager: "mk8s-dashboard" } });
-      location.hash = objectHref(KINDS.Job, job.metadata);
+      leave(kind, { namespace, name }, objectHref(KINDS.Job, job.metadata));
       return `Created Job ${job.metadata.name}`;
     },
   });
 }
 
-function cordon(kind, { metadata: { name }, spec }) {
-  const verb = spec.unschedulable ? "Uncordon" : "Cordon";
+function cordon(kind, { metadata, spec }) {
+  const { name } = metadata, verb = spec.unschedulable ? "Uncordon" : "Cordon";
   confirm({
     title: `${verb} ${name}?`,
     verb,
     body: () => el("p", spec.unschedulable ? "The scheduler may place new pods on this node again." : "The scheduler places no new pods on this node. Those that run there stay."),
     async run() {
-      await patch(apiPath(kind, "", name), { spec: { unschedulable: spec.unschedulable ? null : true } });
+      await patch(kind, metadata, { unschedulable: spec.unschedulable ? null : true });
       return `${verb}ed ${name}`;
     },
   });
@@ -103,6 +124,7 @@ function cordon(kind, { metadata: { name }, spec }) {
 /** Run `mk8s drain --ignore-daemonsets`, and show its output. Closing the dialog stops it. */
 function drain({ metadata: { name } }) {
   const [force, emptyDir, lines, stop] = [ref(false), ref(false), ref([]), new AbortController()];
+  const toEnd = (node) => (node.el.scrollTop = node.el.scrollHeight);
   confirm({
     title: `Drain ${name}?`,
     verb: "Drain",
@@ -112,14 +134,14 @@ function drain({ metadata: { name } }) {
       el("p", "This cordons the node and evicts its pods, except those of DaemonSets. It waits while a disruption budget forbids an eviction."),
       checkbox("Also evict pods without a controller, which nothing recreates (--force)", force),
       checkbox("Also evict pods with emptyDir volumes, whose data is lost (--delete-emptydir-data)", emptyDir),
-      lines.value.length > 0 && scroller("pre.console.wrap.drain", "Progress", {}, lines.value.join("\n")),
+      lines.value.length > 0 && scroller("pre.console.wrap.drain", "Progress", { onVnodeMounted: toEnd, onVnodeUpdated: toEnd }, lines.value.join("\n")),
     ],
-    closed: () => stop.abort(),
+    stop: () => stop.abort(),
     async run() {
       lines.value = [];
       const onData = (bytes) => lines.value.push(new TextDecoder().decode(bytes));
       await start("drain", { node: name, force: force.value, delete_emptydir_data: emptyDir.value }, { signal: stop.signal, onData });
-      return stop.signal.aborted ? `Stopped draining ${name}, which stays cordoned` : `Drained ${name}`;
+      return stop.signal.aborted ? `Stopped draining ${name}. What was done so far is not undone.` : `Drained ${name}`;
     },
   });
 }
@@ -134,7 +156,10 @@ function remove(kind, { metadata }) {
       // The uid keeps us from deleting a newer object of the same name.
       const body = { kind: "DeleteOptions", apiVersion: "v1", propagationPolicy: "Background", preconditions: { uid: metadata.uid } };
       await api("DELETE", apiPath(kind, metadata.namespace, metadata.name), { body });
-      location.hash = listHref(kind);
+      const { items } = await api("GET", apiPath(kind, metadata.namespace), { params: { fieldSelector: fieldsEqual({ "metadata.name": metadata.name }) } });
+      const left = items.find((item) => item.metadata.uid === metadata.uid);
+      if (left) return `${metadata.name} is terminating. ${terminating(left)}`;
+      leave(kind, metadata, listHref(kind));
       return `Deleted ${metadata.name}`;
     },
   });

@@ -2,7 +2,7 @@
 import { el, text } from "./dom.js";
 import { bytes, cores, quantity } from "./format.js";
 import { KINDS, builtIn } from "./kinds.js";
-import { readyContainers, replicas, restarts, severity, statusOf } from "./status.js";
+import { replicas, severity, statusOf } from "./status.js";
 import { podUsage, usageOfNode } from "./usage.js";
 import { age, badge, meter, objectLink, referenceLink } from "./widgets.js";
 
@@ -21,6 +21,8 @@ const AGE = timeColumn("Age", (item) => item.metadata.creationTimestamp);
 const IMAGES = column("Images", ({ spec }) => spec.template.spec.containers.map(({ image }) => image).join(", "), { class: "code" });
 const WORKLOAD = () => [STATUS, column("Ready", (item) => replicas(item).join("/"), NUMBER), IMAGES];
 
+const printed = (title, more) => column(title, (item) => item.printed[title], more);
+
 const linkColumn = (title, kind, name) =>
   column(title, name, { cell: (item) => (name(item) ? objectLink(kind, { name: name(item) }) : "") });
 
@@ -34,7 +36,7 @@ function nodeMeter(title, resource, format) {
   return column(title, (node) => used(node) ?? -1, { cell });
 }
 
-export const addresses = ({ status }) => (status?.loadBalancer?.ingress ?? []).map(({ ip, hostname }) => ip ?? hostname).join(", ");
+const addresses = ({ status }) => (status?.loadBalancer?.ingress ?? []).map(({ ip, hostname }) => ip ?? hostname).join(", ");
 export const ports = ({ spec }) => (spec.ports ?? []).map(({ port, nodePort, protocol }) => `${port}${nodePort ? `:${nodePort}` : ""}/${protocol}`).join(", ");
 export const hosts = ({ spec }) => [...new Set((spec.rules ?? [{}]).map(({ host }) => host ?? "*"))].join(", ");
 
@@ -43,8 +45,8 @@ const OWN = {
     const usage = podUsage(namespace);
     return [
       STATUS,
-      column("Ready", (pod) => `${readyContainers(pod)}/${pod.spec.containers.length}`, NUMBER),
-      column("Restarts", restarts, NUMBER),
+      printed("Ready", NUMBER),
+      column("Restarts", (pod) => parseInt(pod.printed.Restarts), NUMBER),
       usageColumn("CPU", (pod) => usage(pod)?.cpu, cores),
       usageColumn("Memory", (pod) => usage(pod)?.memory, bytes),
       linkColumn("Node", KINDS.Node, (pod) => pod.spec.nodeName),
@@ -54,12 +56,12 @@ const OWN = {
   StatefulSet: WORKLOAD,
   DaemonSet: WORKLOAD,
   ReplicaSet: WORKLOAD,
-  Job: () => [STATUS, column("Completions", ({ spec, status }) => `${status?.succeeded ?? 0}/${spec.completions ?? 1}`, NUMBER), IMAGES],
+  Job: () => [STATUS, printed("Completions", NUMBER), IMAGES],
   CronJob: () => [STATUS, column("Schedule", ({ spec }) => spec.schedule, { class: "code" }), timeColumn("Last run", ({ status }) => status?.lastScheduleTime)],
   Service: () => [
     column("Type", ({ spec }) => spec.type),
     column("Cluster IP", ({ spec }) => spec.clusterIP ?? spec.externalName, { class: "code" }),
-    column("External IP", addresses, { class: "code" }),
+    column("External IP", (item) => item.printed["External-IP"].replace("<none>", ""), { class: "code" }),
     column("Ports", ports, { class: "code" }),
   ],
   Ingress: () => [column("Class", ({ spec }) => spec.ingressClassName), column("Hosts", hosts), column("Address", addresses, { class: "code" })],
@@ -112,10 +114,7 @@ function printerColumns(definitions) {
 /** Return the columns of a kind's list in a namespace, or in all. `definitions` are the server's printer columns. */
 export function columnsOf(kind, namespace, definitions = []) {
   if (kind === KINDS.Event) return eventColumns({ namespace: !namespace });
-  return [
-    column("Name", (item) => item.metadata.name, { class: "name", cell: (item) => objectLink(kind, item.metadata) }),
-    ...(kind.namespaced && !namespace ? [NAMESPACE] : []),
-    ...(usesPrinterColumns(kind) ? printerColumns(definitions) : OWN[kind.kind](namespace)),
-    AGE,
-  ];
+  const own = usesPrinterColumns(kind) ? printerColumns(definitions) : OWN[kind.kind](namespace);
+  const cell = (item) => [objectLink(kind, item.metadata), item.metadata.deletionTimestamp && !own.includes(STATUS) && [" ", badge(statusOf(item))]];
+  return [column("Name", (item) => item.metadata.name, { class: "name", cell }), ...(kind.namespaced && !namespace ? [NAMESPACE] : []), ...own, AGE];
 }

@@ -1,52 +1,64 @@
 // Confirmations, on the browser's own <dialog>, which traps and restores the focus; and notices of success.
-import { ref, shallowRef } from "./lib/vue.js";
+import { ref, shallowReactive, shallowRef } from "./lib/vue.js";
 import { el, h, icon } from "./dom.js";
-import { button } from "./widgets.js";
+import { button, placeholder } from "./widgets.js";
 
-const [current, failure, busy, notice] = [shallowRef(), ref(""), ref(false), ref("")];
+const UNANSWERED = "There was no answer, so the change may still happen";
+const [current, notice] = [shallowRef(), ref("")];
 let noticeTimer;
 
 /** Show a short message, and announce it to screen readers. */
 export function notify(message) {
   notice.value = message;
   clearTimeout(noticeTimer);
-  noticeTimer = setTimeout(() => (notice.value = ""), 5000);
+  noticeTimer = setTimeout(() => (notice.value = ""), 5000 + 50 * message.length);
 }
 
 /**
- * Open a dialog `{title, body(), verb, danger, wide, run(form data), closed()}`. It closes when `run` resolves with a notice,
- * and stays open to show what `run` throws. Without `verb` and `run`, it only shows its body.
+ * Open a dialog `{title, load(), body(value), verb, danger, wide, run(form data, value), stop()}`, unless one is open.
+ * `value` is the result of `load`, if there is one. The dialog closes when `run` resolves with a notice, and stays open to
+ * show what `run` throws. Without `verb` and `run`, it only shows its body.
+ * With `stop`, closing it stops `run`, and it stays open with the result. Any other `run` cannot be taken back.
  */
 export function confirm(dialog) {
-  [current.value, failure.value] = [dialog, ""];
+  if (document.querySelector("dialog[open]")) return;
+  const state = shallowReactive({ dialog, key: Symbol(), loaded: !dialog.load, value: undefined, busy: false, failure: "", result: "" });
+  current.value = state;
+  dialog.load?.().then((value) => Object.assign(state, { value, loaded: true }), (error) => (state.failure = error.message));
 }
 
-async function submit(event) {
-  event.preventDefault();
-  if (busy.value || !current.value.run) return;
-  const form = event.target;
-  [busy.value, failure.value] = [true, ""];
+const close = () => document.querySelector("dialog")?.close();
+addEventListener("hashchange", close); // a dialog belongs to the view that opened it
+
+async function submit(state, form) {
+  const { run, stop } = state.dialog;
+  Object.assign(state, { busy: true, failure: "" });
   try {
-    notify(await current.value.run(new FormData(form)));
-    form.parentElement?.close();
+    const result = await run(new FormData(form), state.value);
+    if (stop && state === current.value) state.result = result;
+    else notify(result), form.parentElement?.close();
   } catch (error) {
-    if (form.isConnected) failure.value = error.message;
-    else notify(error.message);
-  } finally {
-    busy.value = false;
+    state.failure = error.code === 0 ? `${UNANSWERED}: ${error.message}` : error.message;
+    if (state !== current.value) notify(`${state.dialog.verb} failed. ${state.failure}`);
   }
+  state.busy = false;
 }
 
-function dialog({ title, body, verb, danger, wide, closed }) {
-  const props = { class: { wide }, "aria-labelledby": "dialog-title", onVnodeMounted: (node) => node.el.showModal(), onClose: () => ((current.value = undefined), closed?.()) };
-  return h("dialog", props,
-    h("form", { onSubmit: submit },
+function dialog(state) {
+  const { dialog: { title, body, verb, danger, wide, stop }, key, loaded, value, busy, failure, result } = state;
+  const offered = Boolean(verb) && loaded && !result;
+  const leave = busy && stop ? "Stop" : verb && !busy && !result && !failure.startsWith(UNANSWERED) ? "Cancel" : "Close";
+  const onClose = () => (state === current.value && (current.value = undefined), stop?.());
+  const onSubmit = (event) => (event.preventDefault(), offered && !state.busy && submit(state, event.target));
+  return h("dialog", { key, class: { wide }, "aria-labelledby": "dialog-title", onVnodeMounted: (node) => node.el.showModal(), onClose },
+    h("form", { onSubmit },
       h("h2", { id: "dialog-title" }, title),
-      body(),
-      failure.value && h("p.failure", { role: "alert" }, failure.value),
+      el("div.body", loaded ? body(value) : !failure && placeholder({}, "the current state")),
+      failure && h("p.failure", { role: "alert" }, failure),
+      (result || (busy && !stop)) && h("p", { role: "status" }, result || "Sent. Closing this dialog does not take it back."),
       el("div.tools",
-        button("", verb ? "Cancel" : "Close", (event) => event.target.closest("dialog").close()),
-        verb && h("button.button", { type: "submit", class: danger ? "danger" : "primary", "aria-busy": busy.value }, verb))));
+        button("", leave, close),
+        offered && h("button.button", { type: "submit", class: danger ? "danger" : "primary", "aria-busy": busy }, verb))));
 }
 
 export const Dialogs = () =>

@@ -2,7 +2,7 @@
 import { onBeforeUnmount, onMounted, ref, shallowReactive, shallowRef, watch } from "./lib/vue.js";
 import { el, h } from "./dom.js";
 import { dark } from "./place.js";
-import { placeholder } from "./widgets.js";
+import { emptyState, placeholder } from "./widgets.js";
 
 /** Texts that are not sent, as `{edited, opened, uid}`. They outlast a visit to another view, and their object. */
 export const drafts = shallowReactive(new Map());
@@ -51,16 +51,18 @@ async function openEditor(parent, language, onEdit) {
 export const Editor = {
   props: ["text", "editable", "change", "language", "line"],
   setup(props) {
-    const [element, editor] = [ref(), shallowRef()];
+    const [element, editor, failure] = [ref(), shallowRef(), ref()];
     let unmounted = false;
     onMounted(async () => {
-      editor.value = await openEditor(element.value, props.language ?? "YAML", (edited) => props.change(edited));
-      if (unmounted) editor.value.destroy();
+      editor.value = await openEditor(element.value, props.language ?? "YAML", (edited) => props.change(edited)).catch((error) => void (failure.value = error));
+      if (unmounted) editor.value?.destroy();
     });
     onBeforeUnmount(() => ((unmounted = true), editor.value?.destroy()));
     watch([editor, () => props.text], () => editor.value?.show(props.text));
     watch(editor, () => props.line && editor.value.goTo(props.line), { flush: "post" }); // once it has its text, and is visible
     watch([editor, dark, () => props.editable], () => editor.value?.setMode(dark.value, props.editable));
-    return () => el("div", placeholder({ loaded: editor.value }, "the editor") ?? "", h("div.editor", { key: "editor", ref: element, hidden: !editor.value }));
+    return () => el("div",
+      failure.value ? emptyState("cloud_off", "Cannot load the editor", failure.value.message, el("br"), "Reload the page.") : (placeholder({ loaded: editor.value }, "the editor") ?? ""),
+      h("div.editor", { key: "editor", ref: element, hidden: !editor.value }));
   },
 };

@@ -98,10 +98,11 @@ export async function checkHealth() {
   try {
     await start("request", { method: "GET", path: "/readyz", timeout: 5 });
   } catch (error) {
+    // The message has only the beginning of a long report.
     const failed = [...error.message.matchAll(/\[-\](\S+) failed/g)].map((match) => match[1]).join(", ");
     if (socket.readyState !== WebSocket.OPEN) problem = "gateway";
     else if (error.code === 0) [problem, detail] = ["unreachable", error.message];
-    else if (error.code !== 403) [problem, detail] = ["unready", failed ? `failing checks: ${failed}` : error.message];
+    else if (error.code !== 403) [problem, detail] = ["unready", failed ? `failing checks: ${failed}` : error.code === 500 ? "mk8s status shows why" : error.message];
   }
   Object.assign(connection, { problem, detail });
 }

@@ -15,15 +15,15 @@ const CLUSTER = { namespaced: false };
 
 export const KINDS = Object.fromEntries(
   [
-    ["v1", "Pod", "pods", { icon: "view_in_ar" }],
+    ["v1", "Pod", "pods", { icon: "view_in_ar", printed: true }],
     ["apps/v1", "Deployment", "deployments", { icon: "layers", scalable: true, restartable: true }],
     ["apps/v1", "StatefulSet", "statefulsets", { icon: "format_list_numbered", scalable: true, restartable: true }],
     ["apps/v1", "DaemonSet", "daemonsets", { icon: "grid_view", restartable: true }],
     ["apps/v1", "ReplicaSet", "replicasets", { icon: "filter_none", scalable: true }],
-    ["batch/v1", "Job", "jobs", { icon: "task_alt" }],
+    ["batch/v1", "Job", "jobs", { icon: "task_alt", printed: true }],
     ["batch/v1", "CronJob", "cronjobs", { icon: "schedule" }],
     ["autoscaling/v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers", { icon: "speed", short: "Autoscalers" }],
-    ["v1", "Service", "services", { icon: "lan" }],
+    ["v1", "Service", "services", { icon: "lan", printed: true }],
     ["networking.k8s.io/v1", "Ingress", "ingresses", { icon: "alt_route" }],
     ["networking.k8s.io/v1", "NetworkPolicy", "networkpolicies", { icon: "policy", short: "Network policies" }],
     ["v1", "PersistentVolumeClaim", "persistentvolumeclaims", { icon: "inventory_2", short: "Volume claims" }],

@@ -33,10 +33,11 @@ export function release() {
 /**
  * Return `{items, loaded, error}` for a kind, kept current by a list and a watch.
  * With `table`, items have only metadata and `cells`, and `columns` holds the server's printer columns.
+ * Of a kind that is marked `printed`, the items are whole, and `printed` has each column's value by its name.
  */
-export function informer(kind, namespace = "", { fieldSelector = "", table = false } = {}) {
+export function informer(kind, namespace = "", { fieldSelector = "", labelSelector = "", table = false } = {}) {
   const path = apiPath(kind, namespace);
-  const request = { path, params: { fieldSelector }, headers: table ? TABLE : undefined };
+  const request = { path, params: { fieldSelector, labelSelector, includeObject: kind.printed && "Object" }, headers: table || kind.printed ? TABLE : undefined };
   const run = (entry) => reflect(kind, request, entry);
   return source(JSON.stringify(request), INFORMER_LINGER_MS, { items: [], columns: [] }, run).state;
 }
@@ -45,10 +46,9 @@ export function informer(kind, namespace = "", { fieldSelector = "", table = fal
 async function reflect(kind, request, { state, signal }) {
   const objects = new Map();
   const keyOf = ({ metadata }) => `${metadata.namespace}/${metadata.name}`;
+  const ofRow = ({ object, cells }) => ({ ...object, cells, printed: kind.printed && Object.fromEntries(state.columns.map(({ name }, index) => [name, cells[index]])) });
   const itemsOf = (answer, plain) =>
-    (answer.kind === "Table" ? (answer.rows ?? []).map((row) => ({ ...row.object, cells: row.cells })) : plain).map((item) =>
-      Object.assign(item, { kind: kind.kind, apiVersion: kind.apiVersion }),
-    );
+    (answer.kind === "Table" ? (answer.rows ?? []).map(ofRow) : plain).map((item) => Object.assign(item, { kind: kind.kind, apiVersion: kind.apiVersion }));
   let version, timer, published = 0;
 
   function publish() {
@@ -73,8 +73,8 @@ async function reflect(kind, request, { state, signal }) {
     try {
       const listed = await api("GET", request.path, request);
       objects.clear();
-      for (const item of itemsOf(listed, listed.items ?? [])) objects.set(keyOf(item), item);
       Object.assign(state, { loaded: true, error: null, columns: listed.columnDefinitions ?? [] });
+      for (const item of itemsOf(listed, listed.items ?? [])) objects.set(keyOf(item), item);
       publish();
       version = listed.metadata?.resourceVersion;
       if (kind.watchable === false) [version, pause] = ["", 10000];

@@ -10,8 +10,6 @@ import { select } from "./widgets.js";
 
 const OWNS = { Deployment: KINDS.ReplicaSet, CronJob: KINDS.Job };
 
-const selects = (selector, labels = {}) => Boolean(selector) && Object.entries(selector).every(([key, value]) => labels[key] === value);
-
 const controllerOf = ({ metadata }) => metadata.ownerReferences?.find((reference) => reference.controller)?.uid;
 
 /** Return whether objects of this kind are pods or own them. */
@@ -22,11 +20,13 @@ export function podsOf(kind, object) {
   const { namespace, name, uid } = object.metadata;
   if (kind === KINDS.Pod) return { items: [object], loaded: true };
   if (kind === KINDS.Node) return informer(KINDS.Pod, "", { fieldSelector: fieldsEqual({ "spec.nodeName": name }) });
-  const { items, loaded, error } = informer(KINDS.Pod, namespace);
-  const between = OWNS[kind.kind] ? informer(OWNS[kind.kind], namespace).items.filter((child) => controllerOf(child) === uid) : [];
-  const owners = new Set([uid, ...between.map(({ metadata }) => metadata.uid)]);
-  const belongs = (pod) => (kind === KINDS.Service ? selects(object.spec.selector, pod.metadata.labels) : owners.has(controllerOf(pod)));
-  return { items: items.filter(belongs).sort(byName), loaded, error };
+  if (kind === KINDS.Service) {
+    const labelSelector = Object.entries(object.spec.selector ?? {}).map((pair) => pair.join("=")).join();
+    return labelSelector ? informer(KINDS.Pod, namespace, { labelSelector }) : { items: [], loaded: true };
+  }
+  const pods = informer(KINDS.Pod, namespace), between = OWNS[kind.kind] ? informer(OWNS[kind.kind], namespace) : { items: [], loaded: true };
+  const owners = new Set([uid, ...between.items.filter((child) => controllerOf(child) === uid).map(({ metadata }) => metadata.uid)]);
+  return { items: pods.items.filter((pod) => owners.has(controllerOf(pod))).sort(byName), loaded: pods.loaded && between.loaded, error: pods.error ?? between.error };
 }
 
 export const containersOf = ({ spec }) => [...spec.containers, ...(spec.initContainers ?? []), ...(spec.ephemeralContainers ?? [])];
@@ -47,6 +47,7 @@ const namesOf = (pod) => containersOf(pod).map(({ name }) => name);
 /**
  * Return the state of a choice of pod and container among those of `props.object`, with `controls()` to change it.
  * `chosen` lists each `{pod, container}`: one, or with `many`, at first one for every pod. A link may name the container.
+ * It moves on when its pod goes. `controls(shown, onChoice)` can show an earlier choice instead, and report the user's.
  */
 export function useContainerChoice(props, { many = false } = {}) {
   const [podName, containerName] = [ref(""), ref(route.value[5] ?? "")];
@@ -56,7 +57,7 @@ export function useContainerChoice(props, { many = false } = {}) {
   const pods = computed(() => {
     const { items } = source.value, named = (name) => items.find(({ metadata }) => metadata.name === name);
     if (offersAll.value && !named(podName.value)) return items;
-    const pod = named(podName.value) ?? named(last) ?? items.find(({ status }) => status?.phase === "Running") ?? items[0];
+    const pod = named(podName.value) ?? named(last) ?? items.find(({ metadata, status }) => status?.phase === "Running" && !metadata.deletionTimestamp) ?? items[0];
     last = pod?.metadata.name;
     return pod ? [pod] : [];
   });
@@ -73,12 +74,13 @@ export function useContainerChoice(props, { many = false } = {}) {
       ? pods.value.filter((pod) => namesOf(pod).includes(name)).map((pod) => ({ pod, container: name }))
       : pods.value.map((pod) => ({ pod, container: first(pod) }));
   });
-  function controls() {
-    const [{ pod, container }] = chosen.value, mixed = chosen.value.some((other) => other.container !== container);
-    const podNames = [...(offersAll.value ? [["", "All pods"]] : []), ...source.value.items.map(({ metadata }) => metadata.name)];
+  function controls(shown = chosen.value, onChoice) {
+    const [{ pod, container }] = shown, mixed = shown.some((other) => other.container !== container);
+    const podNames = new Set([...(offersAll.value ? [["", "All pods"]] : []), ...[...source.value.items, pod].map(({ metadata }) => metadata.name)]);
+    const choose = (choice) => (name) => ((choice.value = name), onChoice?.());
     return [
-      props.kind !== KINDS.Pod && select("Pod", podNames, pods.value.length > 1 ? "" : pod.metadata.name, (name) => (podName.value = name)),
-      select("Container", [...(mixed ? [["", "Differs by pod"]] : []), ...names.value], mixed ? "" : container, (name) => (containerName.value = name)),
+      props.kind !== KINDS.Pod && select("Pod", [...podNames], shown.length > 1 ? "" : pod.metadata.name, choose(podName)),
+      select("Container", [...(mixed ? [["", "Differs by pod"]] : []), ...new Set([...names.value, container])], mixed ? "" : container, choose(containerName)),
     ];
   }
   return { source, chosen, controls };

@@ -1,5 +1,4 @@
 // Sums an object up in a word and a tone: "ok", "warn" (not there yet), "bad" (needs a person) or "idle".
-import { sum } from "./format.js";
 import { builtIn } from "./kinds.js";
 
 const STARTING = /^(Pending|ContainerCreating|PodInitializing|Init:\d.*|SchedulingGated)$/;
@@ -10,20 +9,11 @@ export const conditions = (object) => [object.status?.conditions ?? []].flat().f
 const condition = (object, type) => conditions(object).find((found) => found.type === type);
 const holds = (object, type) => condition(object, type)?.status === "True";
 
-export const readyContainers = (pod) => sum(pod.status?.containerStatuses ?? [], (container) => Number(container.ready));
-
 const isSidecar = (pod, name) => pod.spec.initContainers?.some((container) => container.name === name && container.restartPolicy === "Always");
 
 /** Return the status of the init container that a pod is waiting for, or undefined. */
 export const blockingInit = (pod) =>
   holds(pod, "Initialized") ? undefined : pod.status?.initContainerStatuses?.find(({ name, state, started }) => (isSidecar(pod, name) ? !started : state?.terminated?.exitCode !== 0));
-
-/** Count as kubectl does: the init containers' restarts while they hold the pod up, later those of all that still run. */
-export function restarts(pod) {
-  const { containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
-  const counted = blockingInit(pod) ? initContainerStatuses : [...containerStatuses, ...initContainerStatuses.filter(({ name }) => isSidecar(pod, name))];
-  return sum(counted, (container) => container.restartCount);
-}
 
 /** Return the status of one container of a pod. */
 export function containerStatus({ state = {}, ready } = {}) {
@@ -103,6 +93,12 @@ function compute(object) {
   const rule = builtIn(object) && RULES[object.kind];
   if (rule) return rule(object);
   if (condition(object, "Ready")) return holds(object, "Ready") ? ["ok", "Ready"] : ["warn", "Not ready"];
+}
+
+/** Return a sentence about what keeps an object that is being deleted. */
+export function terminating({ metadata: { finalizers = [], deletionGracePeriodSeconds: grace }, status }) {
+  if (finalizers.length) return `It stays until its finalizers are removed: ${finalizers.join(", ")}.`;
+  return grace ? "It stays until its node reports that its containers have stopped." : status?.phase === "Terminating" ? "It stays until everything in it is deleted." : "";
 }
 
 /** Return a number that sorts objects with problems first. */

@@ -1,5 +1,5 @@
 // The small parts that all views share.
-import { ref } from "./lib/vue.js";
+import { ref, watch } from "./lib/vue.js";
 import { referenceHref } from "./discovery.js";
 import { el, h, icon } from "./dom.js";
 import { span } from "./format.js";
@@ -47,6 +47,16 @@ export const filterBox = (label, state) =>
     type: "search", "aria-label": label, placeholder: label, "aria-keyshortcuts": "/", value: state.value,
     onInput: (event) => (state.value = event.target.value),
   }));
+
+/** Return a ref that takes a filter's text once the user has paused typing, for a filter that costs a request. */
+export function settled(typed) {
+  const text = ref(typed.value.trim());
+  watch(typed, (latest, _before, onCleanup) => {
+    const timer = setTimeout(() => (text.value = latest.trim()), 250);
+    onCleanup(() => clearTimeout(timer));
+  });
+  return text;
+}
 
 /** Return whether the text contains every word of a filter. */
 export const matchesFilter = (filter, text) => filter.toLowerCase().split(/\s+/).every((word) => text.toLowerCase().includes(word));

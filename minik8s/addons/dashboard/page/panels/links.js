@@ -1,4 +1,4 @@
-// Links that open an application: its own addresses, and a port that `mk8s dashboard` forwards to its pods.
+// Links that open an application: its own addresses, and a port that `mk8s dashboard` forwards to its Ingress or its pods.
 import { shallowReactive } from "../lib/vue.js";
 import { notify } from "../dialogs.js";
 import { el, h, icon } from "../dom.js";
@@ -6,6 +6,7 @@ import { start } from "../gateway.js";
 import { backends } from "../graph.js";
 import { KINDS, apiPath } from "../kinds.js";
 import { can } from "../live.js";
+import { session } from "../place.js";
 import { button, card } from "../widgets.js";
 import { podSpecOf } from "./containers.js";
 
@@ -28,25 +29,25 @@ function ruleUrls(ingress, { host, path }) {
   return name ? ["http", ...(secure ? ["https"] : [])].map((scheme, index) => `${scheme}://${authority(index)}${path}`) : [];
 }
 
-/** Return each way in as `{title, urls, path, port, scheme, suffix}`: `path` and `port` say what to forward to. */
+/** Return each way in as `{title, urls, to, scheme, suffix}`. `to` has the arguments of the gateway's call that opens a local port for it. */
 function entrances(kind, object) {
-  const { namespace, name } = object.metadata, own = apiPath(kind, namespace, name);
+  const path = apiPath(kind, object.metadata.namespace, object.metadata.name);
   if (kind === KINDS.Ingress) {
-    return backends(object).map(({ host, path, service }) => {
-      const suffix = path.match(/^\/[^(*^$[]*/)?.[0] ?? "/", port = service.port.name ?? service.port.number; // without a pattern's tail
-      const urls = ruleUrls(object, { host, path: suffix });
-      return { title: `${path} → ${service.name}:${port}`, urls, path: apiPath(KINDS.Service, namespace, service.name), port, scheme: schemeOf(port, service.port.name), suffix };
+    return backends(object).map(({ host, path: pattern, service }) => {
+      const suffix = pattern.match(/^\/[^(*^$[]*/)?.[0] ?? "/"; // without a pattern's tail
+      const to = hostsOf(object).length > 0 && { path, host };
+      return { title: `${pattern} → ${service.name}:${service.port.name ?? service.port.number}`, urls: ruleUrls(object, { host, path: suffix }), to, scheme: "http", suffix };
     });
   }
   const service = kind === KINDS.Service;
   const ports = service ? (object.spec.ports ?? []) : podSpecOf(kind, object).containers.flatMap((container) => container.ports ?? []);
   return ports.filter(isTcp).map(({ containerPort, port = containerPort, name: portName, appProtocol }) => {
     const scheme = schemeOf(port, portName, appProtocol), urls = service ? hostsOf(object).map((host) => `${scheme}://${host}:${onMachine(object, port)}/`) : [];
-    return { title: `Port ${port}${portName ? ` (${portName})` : ""}`, urls, path: (!service || object.spec.selector) && own, port, scheme, suffix: "/" };
+    return { title: `Port ${port}${portName ? ` (${portName})` : ""}`, urls, to: (!service || object.spec.selector) && { path, port: `${port}` }, scheme, suffix: "/" };
   });
 }
 
-async function forward(key, { path, port, scheme, suffix }) {
+async function forward(key, { to, scheme, suffix }) {
   if (forwards.has(key)) return;
   const stop = new AbortController();
   forwards.set(key, { stop });
@@ -55,7 +56,7 @@ async function forward(key, { path, port, scheme, suffix }) {
     forwards.set(key, { origin, stop });
     open(origin + suffix, "_blank", "noopener,noreferrer");
   }
-  await start("forward", { path, port: `${port}` }, { signal: stop.signal, onData }).catch((error) => notify(error.message));
+  await start(to.host ? "ingress" : "forward", to, { signal: stop.signal, onData }).catch((error) => notify(error.message));
   forwards.delete(key);
 }
 
@@ -63,15 +64,17 @@ async function forward(key, { path, port, scheme, suffix }) {
 export function links(kind, object) {
   const found = entrances(kind, object);
   if (!found.length) return "";
-  const allowed = can("create", KINDS.Pod, { namespace: object.metadata.namespace }, "portforward");
+  const isIngress = kind === KINDS.Ingress;
+  const allowed = session.opensPorts && (isIngress || can("create", KINDS.Pod, { namespace: object.metadata.namespace }, "portforward"));
   function row(entrance) {
-    const { title, urls, path, port, suffix } = entrance, key = `${path}:${port}`, { origin, stop } = forwards.get(key) ?? {};
+    const { title, urls, to, suffix } = entrance, key = JSON.stringify(to), { origin, stop } = forwards.get(key) ?? {};
     return el("li",
       el("div", el("p.muted", title), [...urls, ...(origin ? [origin + suffix] : [])].map((url) => el("p", external(url)))),
       origin
         ? button("stop", "Stop forwarding", () => stop.abort())
-        : allowed && path && button("open_in_new", "Open by port-forward", () => forward(key, entrance)));
+        : allowed && to && button("open_in_new", isIngress ? "Open through the Ingress" : "Open by port-forward", () => forward(key, entrance)));
   }
-  const named = kind === KINDS.Ingress && backends(object).some(({ host }) => host !== "*") && hostsOf(object)[0];
-  return card("Open the application", named && el("span.muted", `A host name must resolve to ${named}, as by a line in /etc/hosts`), el("ul.rows.links", found.map(row)));
+  const [address] = hostsOf(object);
+  const note = address ? `A link with a host name works only if that name resolves to ${address}` : "No ingress controller has given it an address";
+  return card("Open the application", isIngress && el("span.muted", note), el("ul.rows.links", found.map(row)));
 }

@@ -9,9 +9,9 @@ import { KINDS, apiPath } from "../kinds.js";
 import { remembered, route } from "../place.js";
 import { statusOfContainer, useContainerChoice } from "../pods.js";
 import { severity } from "../status.js";
-import { checkbox, emptyState, filterBox, iconButton, matchesFilter, placeholder, scroller } from "../widgets.js";
+import { checkbox, emptyState, filterBox, iconButton, matchesFilter, placeholder, scroller, settled } from "../widgets.js";
 
-const [TAIL, MAX_LINES, MAX_LINE_LENGTH, MAX_CHARACTERS, MAX_FOLLOWED, BATCH_MS, TYPING_MS] = [1000, 5000, 16384, 1 << 20, 20, 100, 250];
+const [TAIL, MAX_LINES, MAX_LINE_LENGTH, MAX_CHARACTERS, MAX_FOLLOWED, BATCH_MS, SILENCE_SECONDS] = [1000, 5000, 16384, 1 << 20, 20, 100, 15];
 const MAX_COLOURED_PARTS = 4000;
 
 /** Split a line into its timestamp, by which the logs of several pods are merged, and its text. `raw` has the text with its escape sequences, if any. */
@@ -44,6 +44,23 @@ function rendered(lines) {
 
 const logRequest = ({ pod: { metadata }, container }, params) => ({ path: apiPath(KINDS.Pod, metadata.namespace, metadata.name, "log"), params: { container, ...params } });
 
+/** Read a log into `log`, which keeps its lines until this reading has reached the `last` time that it shows. */
+async function read(request, keep, log, signal) {
+  let lines = [], total = 0, last = "", timer;
+  const publish = () => {
+    [lines, timer] = [newest(lines), clearTimeout(timer)];
+    Object.assign(log, { lines, total, last, error: null });
+  };
+  await streamLines(request, signal, (more) => {
+    const parsed = more.map(parse), kept = parsed.filter(keep);
+    last = parsed.reduce((latest, { time }) => (time > latest ? time : latest), last);
+    total += kept.length;
+    lines = lines.concat(kept.slice(-MAX_LINES).map(shortened)).slice(-MAX_LINES);
+    if (last >= log.last) timer ??= setTimeout(publish, BATCH_MS);
+  }).finally(() => timer && publish());
+  publish();
+}
+
 /**
  * Keep `log` at `{lines, total, loaded, error}`, with the newest of the `total` lines that `keep` accepts, until `signal`
  * aborts. A log that has ended is read again after a failure, and when `run()` differs from before or is undefined.
@@ -51,40 +68,38 @@ const logRequest = ({ pod: { metadata }, container }, params) => ({ path: apiPat
 async function follow(request, keep, run, log, signal) {
   for (let pause = 1000; !signal.aborted; pause = Math.min(2 * pause, 5000)) {
     const before = run();
-    let lines = [], total = 0, timer, failed = false;
-    const publish = () => {
-      [lines, timer] = [newest(lines), clearTimeout(timer)];
-      Object.assign(log, { lines, total, loaded: true, error: null });
-    };
-    if (!log.loaded && !log.error) timer = setTimeout(publish, 5 * BATCH_MS); // a log may stay empty
     try {
-      await streamLines(request, signal, (more) => {
-        const kept = more.map(parse).filter(keep);
-        if (!total && kept.length) timer = clearTimeout(timer);
-        total += kept.length;
-        lines = lines.concat(kept.slice(-MAX_LINES).map(shortened)).slice(-MAX_LINES);
-        timer ??= setTimeout(publish, BATCH_MS);
-      });
-      publish();
+      // A followed log is silent whether it is empty or stuck. Only a reading that ends can tell.
+      await read({ ...request, read_timeout: SILENCE_SECONDS }, keep, log, signal);
+      log.loaded = true;
+      if (before === undefined) await read({ ...request, params: { ...request.params, follow: "true" } }, keep, log, signal);
     } catch (error) {
-      if (lines.length) publish();
-      [timer, failed] = [clearTimeout(timer), true];
-      if (!log.lines.length) Object.assign(log, { loaded: false, error });
+      log.error = error;
     }
     do await sleep(pause);
-    while (!signal.aborted && !failed && before !== undefined && run() === before);
+    while (!signal.aborted && !log.error && before !== undefined && run() === before);
   }
 }
 
-/** Save the whole logs, one after the other. With several, each line begins with its pod and container. */
+/** Return the parts of a file that has the prefix before each of the lines. The bytes need not be UTF-8. */
+function prefixed(prefix, bytes) {
+  const parts = [];
+  for (let from = 0, to; from < bytes.length; from = to) {
+    to = bytes.indexOf(10, from) + 1 || bytes.length;
+    parts.push(prefix, bytes.subarray(from, to));
+  }
+  return bytes.length && bytes.at(-1) !== 10 ? [...parts, "\n"] : parts;
+}
+
+/** Save the logs, one after the other. With several, each line begins with its pod and container. */
 async function download(name, targets, params) {
   const parts = [], missing = [];
   for (const target of targets) {
-    const request = logRequest(target, params), prefix = `[pod/${target.pod.metadata.name}/${target.container}]`;
-    const read = targets.length > 1
-      ? streamLines(request, new AbortController().signal, (lines) => parts.push(lines.map((line) => `${prefix} ${line}\n`).join("")))
-      : start("stream", request, { onData: (bytes) => parts.push(bytes) });
-    await read.catch((error) => missing.push(`${target.pod.metadata.name}: ${error.message}`));
+    const pod = target.pod.metadata.name, chunks = [];
+    await start("stream", { ...logRequest(target, params), read_timeout: SILENCE_SECONDS }, { onData: (bytes) => chunks.push(bytes) })
+      .catch((error) => missing.push(`${pod}: ${error.message}`));
+    const log = new Blob(chunks);
+    parts.push(targets.length > 1 ? new Blob(prefixed(`[pod/${pod}/${target.container}] `, new Uint8Array(await log.arrayBuffer()))) : log);
   }
   if (missing.length) notify(`${count(missing.length, "log")} could not be read. ${missing[0]}`);
   if (missing.length === targets.length) return;
@@ -98,20 +113,15 @@ export const LogsPanel = {
   setup(props) {
     const { source, chosen, controls } = useContainerChoice(props, { many: true });
     const [previous, timestamps, wrap, typed] = [ref(route.value[6] === "previous"), ref(false), ref(true), remembered("log filter", "")];
-    const [filter, box, logs] = [ref(typed.value.trim()), ref(), shallowReactive(new Map())];
+    const [filter, box, logs] = [settled(typed), ref(), shallowReactive(new Map())];
     const followed = computed(() => (chosen.value.length > MAX_FOLLOWED ? chosen.value.toSorted((a, b) => severity(a.pod) - severity(b.pod)).slice(0, MAX_FOLLOWED) : chosen.value));
     const keyOf = ({ pod, container }) => JSON.stringify([pod.metadata.uid, container, previous.value, filter.value, filter.value && timestamps.value]);
     let atEnd = true;
 
-    watch(typed, (text, _before, onCleanup) => {
-      const timer = setTimeout(() => (filter.value = text.trim()), TYPING_MS);
-      onCleanup(() => clearTimeout(timer));
-    });
-
     function open(target) {
       const [key, words, stamped, stop] = [keyOf(target), filter.value, timestamps.value, new AbortController()];
-      const log = shallowReactive({ lines: [], total: 0, stop, pod: target.pod.metadata.name, container: target.container });
-      const params = { follow: `${!previous.value}`, previous: `${previous.value}`, timestamps: "true", tailLines: words ? undefined : TAIL };
+      const log = shallowReactive({ lines: [], total: 0, last: "", stop, pod: target.pod.metadata.name, container: target.container });
+      const params = { previous: `${previous.value}`, timestamps: "true", tailLines: words ? undefined : TAIL };
       function run() {
         const { pod } = followed.value.find((other) => keyOf(other) === key) ?? target;
         const status = statusOfContainer(pod, target.container);
@@ -145,26 +155,27 @@ export const LogsPanel = {
 
     /** Return a line that says what is shown, and what is not. */
     function coverage(all, shown) {
-      const total = sum(all, (log) => log.total), unread = all.filter(({ error }) => error);
+      const total = sum(all, (log) => log.total), names = (some) => some.map(({ pod }) => pod).join(", ");
+      const unread = all.filter(({ error }) => error), reading = all.filter(({ loaded, error }) => !loaded && !error);
       return [
         filter.value
-          ? `${shown < total ? `The last ${shown.toLocaleString("en")} of ` : ""}${count(total, "matching line")} in the whole log.`
-          : shown < total || all.some((log) => log.total >= TAIL) ? `The last ${count(shown, "line")}. The filter and the download cover the whole log.` : `${count(shown, "line")}.`,
+          ? `${shown < total ? `The last ${shown.toLocaleString("en")} of ` : ""}${count(total, "matching line")}.`
+          : shown > 0 && `The last ${count(shown, "line")}.`,
+        reading.length > 0 && `Still reading ${names(reading)}.`,
+        "The filter and the download cover the current log file, but not older files that the node has rotated away.",
         all.length < chosen.value.length && `Only the ${all.length} least healthy of ${chosen.value.length} pods are shown and searched; the download has all.`,
-        unread.length > 0 && `No log of ${unread.map(({ pod }) => pod).join(", ")}: ${unread[0].error.message}`,
+        unread.length > 0 && `Cannot read ${names(unread)} now: ${unread[0].error.message}`,
       ].filter(Boolean).join(" ");
     }
 
     function output() {
-      const all = [...logs.values()], lines = merged(all);
-      const state = { loaded: all.some(({ loaded }) => loaded), error: all.every(({ error }) => error) ? all[0]?.error : null };
-      if (state.error?.code === 400) return emptyState("hourglass_empty", "No log yet", state.error.message);
-      return placeholder(state, "the log") ?? [
-        lines.length
-          ? scroller("pre.console", "Log", { ref: box, class: { wrap: wrap.value }, onScroll }, rendered(lines))
-          : emptyState("notes", filter.value ? "No line matches the filter" : "The container has printed nothing yet"),
-        el("p.coverage.muted", coverage(all, lines.length)),
-      ];
+      const all = [...logs.values()], lines = merged(all), error = all.find((log) => log.error)?.error;
+      const note = el("p.coverage.muted", coverage(all, lines.length));
+      if (lines.length) return [scroller("pre.console", "Log", { ref: box, class: { wrap: wrap.value }, onScroll }, rendered(lines)), note];
+      const failed = all.every((log) => log.error) ? error : null;
+      if (failed?.code === 400) return emptyState("hourglass_empty", "No log yet", failed.message);
+      const title = `${filter.value ? "No line matches the filter" : "The log has no lines"}${error ? " in what could be read" : ""}`;
+      return placeholder({ loaded: !failed && all.every((log) => log.loaded || log.error), error: failed }, "the log") ?? [emptyState("notes", title), note];
     }
 
     function save() {
@@ -176,7 +187,7 @@ export const LogsPanel = {
       if (!chosen.value.length) return el("div.card", placeholder(source.value, "pods") ?? emptyState("notes", "It has no pods"));
       return h("section.card", { "aria-label": "Logs" },
         el("div.toolbar", controls(), checkbox("Previous", previous), checkbox("Timestamps", timestamps), checkbox("Wrap", wrap),
-          el("span.spacer"), filterBox("Filter lines", typed), iconButton("download", "Download the whole log", save)),
+          el("span.spacer"), filterBox("Filter lines", typed), iconButton("download", "Download the log", save)),
         output());
     };
   },

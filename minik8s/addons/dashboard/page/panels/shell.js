@@ -1,8 +1,9 @@
 // A shell in a container: xterm.js on the channels of the exec protocol.
-import { computed, ref, watch } from "../lib/vue.js";
+import { ref, shallowRef, watch } from "../lib/vue.js";
 import { el, h, loadStyle } from "../dom.js";
 import { start } from "../gateway.js";
 import { KINDS, apiPath } from "../kinds.js";
+import { route } from "../place.js";
 import { useContainerChoice } from "../pods.js";
 import { button, checkbox, emptyState, placeholder } from "../widgets.js";
 
@@ -52,25 +53,31 @@ async function run(terminal, { namespace, name }, container, signal) {
   return outcome && JSON.parse(outcome).message;
 }
 
+/** The visit to a route in which a shell last opened by itself. That happens once, or typing could go on in another pod. */
+let visit;
+
 export const ShellPanel = {
   props: ["kind", "object"],
   setup(props) {
     const { source, chosen, controls } = useContainerChoice(props);
-    const [pod, container] = [computed(() => chosen.value[0]?.pod), computed(() => chosen.value[0]?.container)];
-    const key = computed(() => `${pod.value?.metadata.uid}/${container.value}`);
-    const [element, ended, attempt, screenReader] = [ref(), ref(""), ref(0), ref(false)];
+    const [target, element, screenReader] = [shallowRef(), ref(), ref(false)];
+    const ended = ref(visit === route.value ? "The shell has ended." : "");
     let terminal;
 
-    watch([element, key, attempt], async (_now, _before, onCleanup) => {
+    const open = () => chosen.value.length && (target.value = { ...chosen.value[0] });
+    watch(chosen, () => !target.value && !ended.value && open() && (visit = route.value), { immediate: true });
+
+    watch([element, target], async (_now, _before, onCleanup) => {
       const stop = new AbortController();
       onCleanup(() => stop.abort());
-      if (!element.value || !pod.value) return;
+      if (!element.value || !target.value) return;
+      const { pod, container } = target.value;
       ended.value = "";
       let message;
       try {
         terminal = await openTerminal(element.value, screenReader.value, stop.signal);
         if (!element.value.parentElement.parentElement.querySelector("select:focus")) terminal.focus();
-        message = await run(terminal, pod.value.metadata, container.value, stop.signal);
+        message = await run(terminal, pod.metadata, container, stop.signal);
       } catch (error) {
         message = error.message;
       }
@@ -79,10 +86,11 @@ export const ShellPanel = {
     watch(screenReader, (on) => terminal && (terminal.options.screenReaderMode = on));
 
     return () => {
-      if (!pod.value) return el("div.card", placeholder(source.value, "pods") ?? emptyState("terminal", "It has no pods"));
+      const shown = target.value ?? chosen.value[0];
+      if (!shown) return el("div.card", placeholder(source.value, "pods") ?? emptyState("terminal", "It has no pods"));
       return h("section.card", { "aria-label": "Shell" },
-        el("div.toolbar", controls(), checkbox("Screen reader mode", screenReader), el("span.spacer"),
-          el("span.muted", el("kbd", "Shift"), " ", el("kbd", "Tab"), " leaves the terminal"), button("refresh", "New shell", () => attempt.value++)),
+        el("div.toolbar", controls([shown], open), checkbox("Screen reader mode", screenReader), el("span.spacer"),
+          el("span.muted", el("kbd", "Shift"), " ", el("kbd", "Tab"), " leaves the terminal"), button("refresh", "New shell", open, { disabled: !chosen.value.length })),
         h("div", { role: "status" }, ended.value && el("p.banner", ended.value)),
         el("div.console.shell", h("div", { ref: element })));
     };

@@ -1,5 +1,5 @@
 // An object's YAML. An edit is checked by a dry run, and shown as a diff, with its conflicts, before it is applied.
-import { computed, ref, shallowRef } from "../lib/vue.js";
+import { computed, onBeforeUnmount, ref, shallowRef } from "../lib/vue.js";
 import { confirm, notify } from "../dialogs.js";
 import { el, h, icon } from "../dom.js";
 import { Editor, NEW, draftKey, drafts } from "../editor.js";
@@ -16,9 +16,9 @@ const conflictView = (conflicts) =>
     el("ul", conflicts.map((conflict) => el("li", conflict))),
     el("p", "To keep their change, cancel, and put it into your text."));
 
-/** Show the diff of a draft, and apply it if the user agrees. Throws if the YAML or the dry run fails. */
-async function review(path, name, { opened, edited }, onApplied) {
-  const result = shallowRef(await call("review", { path, opened, edited }));
+/** Show the diff that the dry run of a draft gave, and apply it if the user agrees. */
+function review(path, name, { opened, edited }, tried, onApplied) {
+  const result = shallowRef(tried);
   if (!result.value.diff.length) return notify("This edit changes nothing");
   const conflicting = () => result.value.conflicts.length > 0;
   confirm({
@@ -53,7 +53,9 @@ export const YamlPanel = {
   props: ["kind", "object"],
   setup(props) {
     const { metadata } = props.object, path = apiPath(props.kind, metadata.namespace, metadata.name), key = draftKey(props.kind.id, metadata);
-    const failure = ref("");
+    const [failure, busy] = [ref(""), ref(false)];
+    let left = false;
+    onBeforeUnmount(() => (left = true));
     const load = () => call("yaml", { path });
     const live = computed(() => poll(`yaml ${metadata.uid} ${path}`, 60, load, props.object.metadata.resourceVersion));
     const draft = computed(() => drafts.get(key));
@@ -65,22 +67,25 @@ export const YamlPanel = {
     }
 
     async function onApplied() {
-      live.value.value = await load();
+      live.value.value = await load().catch(() => live.value.value); // the edit is stored; the poll tries again
       drafts.delete(key);
     }
 
     async function onReview() {
-      failure.value = "";
-      await review(path, metadata.name, draft.value, onApplied).catch((error) => (failure.value = error.message));
+      const sent = draft.value;
+      [failure.value, busy.value] = ["", true];
+      const tried = await call("review", { path, opened: sent.opened, edited: sent.edited }).catch((error) => void (failure.value = error.message));
+      busy.value = false;
+      if (tried && !left && draft.value === sent) review(path, metadata.name, sent, tried, onApplied);
     }
 
     return () => {
-      const editable = Boolean(can("patch", props.kind, metadata));
-      const note = draft.value ? "Edited. Nothing changes until you have reviewed the diff." : editable ? "Follows the cluster until you type." : "You may read this object, but not change it.";
+      const allowed = can("patch", props.kind, metadata), editable = Boolean(allowed);
+      const note = draft.value ? "Edited. Nothing changes until you have reviewed the diff." : editable ? "Follows the cluster until you type." : allowed === false && "You may read this object, but not change it.";
       return h("section.card", { "aria-label": "YAML" },
         el("div.toolbar", el("span.muted", note, props.kind === KINDS.Secret && " Values are hidden: reveal one in the Summary, or set one under stringData."), el("span.spacer"), editable && [
           button("undo", "Discard", () => (drafts.delete(key), (failure.value = "")), { disabled: !draft.value }),
-          button("difference", "Review changes", onReview, { class: "primary", disabled: !draft.value }),
+          button("difference", "Review changes", onReview, { class: "primary", disabled: !draft.value, "aria-busy": busy.value }),
         ]),
         banner(draft.value ? news(path, props.object.metadata, draft.value) : ""),
         h("div", { role: "alert" }, failure.value && el("p.failure", failure.value)),

@@ -2,7 +2,7 @@
 import { column, timeColumn } from "../columns.js";
 import { el, h, icon } from "../dom.js";
 import { bytes, span } from "../format.js";
-import { api, call } from "../gateway.js";
+import { api, call, connection } from "../gateway.js";
 import { KINDS, defineKind } from "../kinds.js";
 import { informer, poll } from "../live.js";
 import { statusOf } from "../status.js";
@@ -81,7 +81,7 @@ const LEASES = [
 
 function Leases() {
   const source = leases();
-  return card("Leader leases", "", placeholder(source, "leases") ??
+  return card("Leader leases", Boolean(connection.problem) && source.loaded && badge(["warn", "Last known state"]), placeholder(source, "leases") ??
     (source.items.length ? table("Leader leases", LEASES, source.items, { order: "Lease" }) : emptyState("timer", "No component has taken a lease")));
 }
 

@@ -1,13 +1,14 @@
 // The list of any kind, with a filter.
+import { computed, watch } from "../lib/vue.js";
 import { columnsOf, usesPrinterColumns } from "../columns.js";
 import { findKind } from "../discovery.js";
 import { el, h } from "../dom.js";
 import { count } from "../format.js";
 import { KINDS } from "../kinds.js";
-import { informer } from "../live.js";
+import { informer, release } from "../live.js";
 import { namespace, remembered } from "../place.js";
 import { table } from "../table.js";
-import { checkbox, emptyState, filterBox, heading, matchesFilter, placeholder } from "../widgets.js";
+import { checkbox, emptyState, filterBox, heading, matchesFilter, placeholder, settled } from "../widgets.js";
 
 /** Return the view for a kind that is not loaded yet, or that the cluster does not serve. */
 export function unknownKind(id, found) {
@@ -20,26 +21,32 @@ function searchText(item, columns) {
   return [...columns.map(({ value }) => value(item)).filter((value) => typeof value === "string"), ...labels].join(" ");
 }
 
+/** Matches the parts of a filter that the API server evaluates as a label selector, such as `app=web` or `tier in (a, b)`. */
+const SELECTOR = /\S+\s+(?:in|notin)\s*\([^)]*\)|\S+=\S*/g;
+
 export default {
   props: ["id"],
   setup(props) {
     const [filter, warningsOnly] = [remembered("filter", ""), remembered("warnings", false)];
+    const typed = settled(filter), labelSelector = computed(() => typed.value.match(SELECTOR)?.map((term) => term.replace(/^,|,$/g, "")).join());
+    watch(labelSelector, release);
     return () => {
       const found = findKind(props.id), { kind } = found;
       if (!kind) return unknownKind(props.id, found);
       const scope = kind.namespaced ? namespace.value : "";
-      const source = informer(kind, scope, { table: usesPrinterColumns(kind) });
+      const [all, source] = ["", labelSelector.value].map((labelSelector) => informer(kind, scope, { labelSelector, table: usesPrinterColumns(kind) }));
+      const words = filter.value.replace(SELECTOR, "").trim();
       const columns = source.loaded ? columnsOf(kind, scope, source.columns) : [];
       const items = source.items.filter(
-        (item) => (!warningsOnly.value || item.type === "Warning") && (!filter.value || matchesFilter(filter.value, searchText(item, columns))),
+        (item) => (!warningsOnly.value || item.type === "Warning") && (!words || matchesFilter(words, searchText(item, columns))),
       );
       const where = !kind.namespaced ? "in the cluster" : scope ? `in ${scope}` : "in all namespaces";
-      const total = count(source.items.length, kind.kind, kind.title);
-      const empty = source.items.length
-        ? emptyState("search_off", "Nothing matches the filter", "It looks at every column, and at labels such as app=web.")
+      const total = count(all.items.length, kind.kind, kind.title);
+      const empty = all.items.length
+        ? emptyState("search_off", "Nothing matches the filter", "It looks for words in every column and label. A term such as app=web is a label selector.")
         : emptyState(kind.icon, `No ${kind.title} ${where.replace("all namespaces", "any namespace")}`, "New ones appear here as soon as they are created.");
       return el("div",
-        heading(kind.title, source.loaded ? `${items.length < source.items.length ? `${items.length} of ` : ""}${total} ${where}` : "\u00a0",
+        heading(kind.title, source.loaded && all.loaded ? `${items.length < all.items.length ? `${items.length} of ` : ""}${total} ${where}` : "\u00a0",
           kind === KINDS.Event && checkbox("Warnings only", warningsOnly),
           filterBox("Filter", filter)),
         el("div.card", placeholder(source, `${kind.title} ${where}`) ??

@@ -81,6 +81,7 @@ function load(scope) {
   const objects = sources.flatMap(({ items }) => items), graph = topology(scope, objects);
   return {
     waiting: placeholder(loaded ? graph : { error: settled ? sources[0].error : null }, "applications"),
+    unread: loaded && [...sources, survey(scope)].filter(({ error }) => error).map(({ error }) => el("p.muted", `The map is incomplete: ${error.message}`)),
     found: loaded && graph.loaded ? applications(objects, graph.value) : [],
     draw(application, focus) {
       const own = markFaults(application, findings);
@@ -94,9 +95,9 @@ function load(scope) {
 
 /** The map of the application that one object belongs to. */
 export function MapPanel({ object: { metadata } }) {
-  const { waiting, found, draw } = load(metadata.namespace);
+  const { waiting, unread, found, draw } = load(metadata.namespace);
   const own = found.find(({ vertices }) => vertices.some(({ object }) => object.metadata.uid === metadata.uid));
-  return own ? draw(own, metadata.uid) : el("div.card", waiting ?? emptyState("account_tree", "It is not part of a running application"));
+  return el("div.stack", unread, own ? draw(own, metadata.uid) : el("div.card", waiting ?? emptyState("account_tree", "It is not part of a running application")));
 }
 MapPanel.props = ["kind", "object"];
 
@@ -104,14 +105,15 @@ export default {
   setup() {
     const [filter, limit] = [remembered("filter", ""), remembered("limit", PAGE)];
     return () => {
-      const { waiting, found, draw } = load(namespace.value);
+      const { waiting, unread, found, draw } = load(namespace.value);
       const names = ({ namespace, vertices }) => [namespace, ...vertices.map(({ object }) => object.metadata.name)].join(" ");
       const shown = filter.value ? found.filter((application) => matchesFilter(filter.value, names(application))) : found;
       const empty = found.length
         ? emptyState("search_off", "Nothing matches the filter")
         : emptyState("account_tree", "No applications yet", "Try ", el("code", "mk8s apply -f examples/05-shop.yaml"));
       return el("div.stack",
-        heading("Map", `${count(shown.length, "application")}, from route to node`, filterBox("Filter", filter)),
+        heading("Map", waiting ? "\u00a0" : `${count(shown.length, "application")}, from route to node`, filterBox("Filter", filter)),
+        unread,
         shown.length ? shown.slice(0, limit.value).map((application) => draw(application)) : el("div.card", waiting ?? empty),
         shown.length > limit.value && button("expand_more", "Show more", () => (limit.value += PAGE)));
     };

@@ -11,7 +11,7 @@ import { ShellPanel } from "../panels/shell.js";
 import { SummaryPanel } from "../panels/summary.js";
 import { YamlPanel, orphanedDraft } from "../panels/yaml.js";
 import { runsPods } from "../pods.js";
-import { statusOf } from "../status.js";
+import { statusOf, terminating } from "../status.js";
 import { badge, emptyState, heading, placeholder } from "../widgets.js";
 import { unknownKind } from "./list.js";
 import { MapPanel } from "./map.js";
@@ -31,6 +31,7 @@ function content(kind, object, chosen) {
   const tabs = tabsOf(kind, object), current = tabs.find(({ id }) => id === chosen) ?? tabs[0];
   const link = (tab) => h("a", { key: tab.id, href: objectHref(kind, object.metadata, tab.id), "aria-current": tab === current ? "page" : undefined }, tab.title);
   return [
+    object.metadata.deletionTimestamp && el("p.banner", `It is being deleted. ${terminating(object)}`),
     h("nav.tabs", { "aria-label": kind.kind }, tabs.filter((tab) => !tab.hidden || tab === current).map(link)),
     h(current.panel, { key: object.metadata.uid, kind, object }),
   ];

@@ -19,15 +19,15 @@ const scoped = (name) => informer(KINDS[name], namespace.value);
 
 function merge(sources) {
   const settled = sources.every(({ loaded, error }) => loaded || error);
-  const loaded = settled && sources.some((source) => source.loaded);
-  return { items: sources.flatMap(({ items }) => items), loaded, error: settled && !loaded ? sources[0].error : null };
+  const loaded = settled && sources.some((source) => source.loaded), partial = sources.some((source) => !source.loaded);
+  return { items: sources.flatMap(({ items }) => items), loaded, partial, error: settled && !loaded ? sources[0].error : null };
 }
 
 const workloads = () => merge(["Deployment", "StatefulSet", "DaemonSet"].map(scoped));
 
-function healthTile(title, kind, { items, loaded, error }, problem) {
+function healthTile(title, kind, { items, loaded, partial, error }, problem) {
   const tones = groupBy(items, toneOf), unwell = items.filter(troubled).length;
-  const note = !loaded ? (error?.code === 403 ? "You may not list them" : error ? "Cannot be loaded" : "Loading…") : unwell ? `${unwell} ${problem}` : items.length ? "All healthy" : "None yet";
+  const note = !loaded ? (error?.code === 403 ? "You may not list them" : error ? "Cannot be loaded" : "Loading…") : unwell ? `${unwell} ${problem}` : partial ? "Some cannot be listed" : items.length ? "All healthy" : "None yet";
   return h("a.card.tile", { href: listHref(kind) },
     el("span.label", icon(kind.icon), title),
     el("span.figure", loaded ? [(items.length - unwell).toLocaleString("en"), el("small", ` / ${items.length.toLocaleString("en")}`)] : "–"),
@@ -45,8 +45,8 @@ function sparkline(values, capacity) {
 function usageTile(title, symbol, resource, format) {
   const { value, error } = nodeUsage(), nodes = informer(KINDS.Node);
   const { capacity, history } = totals(nodes.items, ((nodes.loaded || nodes.error) && value?.history) || [], resource);
-  const used = history.at(-1);
-  const missing = error?.code === 403 ? "You may not read metrics" : "Waiting for metrics…";
+  const used = error ? undefined : history.at(-1);
+  const missing = error?.code === 403 ? "You may not read metrics" : error ? "Cannot be loaded" : "Waiting for metrics…";
   return el("div.card.tile",
     el("span.label", icon(symbol), title),
     el("span.figure", used === undefined ? "–" : format(used)),

@@ -1,6 +1,6 @@
 // One trace as a waterfall, with the rows that `mk8s trace` prints, each explained. A row opens to show its span's attributes.
 import { reactive, ref } from "../lib/vue.js";
-import { confirm, notify } from "../dialogs.js";
+import { confirm } from "../dialogs.js";
 import { el, h, icon, text } from "../dom.js";
 import { Editor } from "../editor.js";
 import { count, micros } from "../format.js";
@@ -15,13 +15,9 @@ const [PAGE, TICKS, PODS] = [400, 4, 3];
 const colour = (service) => ({ "--service": `var(--series-${SERVICES.indexOf(service) + 1})` });
 const process = ({ service, node }) => [service, node].filter(Boolean).join(" on ");
 
-async function openSource({ source: path, name }) {
-  try {
-    const { text: code, line } = await call("source", { path, name });
-    confirm({ title: path, wide: true, body: () => h(Editor, { text: code, line, language: "Python", editable: false }) });
-  } catch (error) {
-    notify(error.message);
-  }
+function openSource({ source: path, name }) {
+  const body = ({ text: code, line }) => h(Editor, { text: code, line, language: "Python", editable: false });
+  confirm({ title: path, wide: true, load: () => call("source", { path, name }), body });
 }
 
 /** Return the path of a span's source file: as a button that opens it, if it is among the `sources` that are installed here. */
