@@ -113,7 +113,8 @@ export const Attention = {
 export function diagnosis(kind, { metadata }) {
   const path = apiPath(kind, metadata.namespace, metadata.name);
   const { value, error } = poll(`why ${path}`, 4, () => call("why", { path }), metadata.resourceVersion);
-  if (error && error.code !== 404) return el("p.failure", `No diagnosis: ${error.message}`);
+  const isLastKnown = error?.code === 0 && value; // the banner reports the outage
+  if (error && error.code !== 404 && !isLastKnown) return el("p.failure", `No diagnosis: ${error.message}`);
   if (!value || value.healthy) return "";
   return h("section.card.diagnosis", { "aria-label": "Diagnosis" },
     el("div.card-head", el("h2", icon("troubleshoot"), "Diagnosis"), el("span.muted", `It ${value.summary}`)),

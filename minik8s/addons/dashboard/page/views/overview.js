@@ -45,7 +45,7 @@ function sparkline(values, capacity) {
 function usageTile(title, symbol, resource, format) {
   const { value, error } = nodeUsage(), nodes = informer(KINDS.Node);
   const { capacity, history } = totals(nodes.items, ((nodes.loaded || nodes.error) && value?.history) || [], resource);
-  const used = error ? undefined : history.at(-1);
+  const used = error?.code ? undefined : history.at(-1); // through an outage, the last value stays
   const missing = error?.code === 403 ? "You may not read metrics" : error ? "Cannot be loaded" : "Waiting for metrics…";
   return el("div.card.tile",
     el("span.label", icon(symbol), title),
