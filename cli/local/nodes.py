@@ -13,7 +13,8 @@ from minik8s.cli.local.clusterflags import ListPhasesFlags, NameOptions
 from minik8s.cli.root import run
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import resizing
-from minik8s.cluster.operations.nodes import membership, nodecopy
+from minik8s.cluster.operations.nodes import nodecopy
+from minik8s.cluster.operations.nodes import shell as nodeshell
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
 from minik8s.cluster.state import selection
@@ -43,17 +44,24 @@ def _on_cluster[OptionsT: NameOptions](command: Callable[[Home, OptionsT], int])
 class NodeShellOptions(NameOptions):
     node: str = flags.argument("NODE")
     program: list[str] = flags.command_after_dash(is_required=False)
+    service_account: str = flags.string(
+        "run as this service account, with a pod's in-cluster configuration (default: as the administrator)",
+        placeholder="NAMESPACE/NAME",
+    )
 
 
 @declare_local(
     "node shell",
     NodeShellOptions,
-    "Open a shell, or run COMMAND, in the network and file system of a node.",
+    "Open a shell, or run COMMAND, on a node, where it reaches the API, the pods, and the Services by their names.",
     usage="NODE [flags] [-- COMMAND [ARGUMENT...]]",
 )
 @_on_cluster
 def shell(home: Home, options: NodeShellOptions) -> int:
-    return membership.enter(home, options.node.removeprefix("node/"), options.program)
+    if "service-account" in options.given and not options.service_account:  # as from a script's unset variable
+        raise ClusterError("--service-account is empty: write NAMESPACE/NAME, or leave it out to be the administrator")
+    node = options.node.removeprefix("node/")
+    return nodeshell.enter(provider_of(home), node, options.program, options.service_account)
 
 
 class NodeAddOptions(NameOptions, ListPhasesFlags):

@@ -10,7 +10,7 @@ The entry points are :mod:`.command` for the command line and :mod:`.crashpoints
   :mod:`.points` (the faults to try), :mod:`.harm` (wrong runs by cause), :mod:`.audit`, :mod:`.health` and
   :mod:`.rbac` (what undisturbed runs show), :mod:`.edits` and :mod:`.transitions` (changed fields), :mod:`.report`
 - one run: :mod:`.recorder`, :mod:`.proxy`, :mod:`.injector`, :mod:`.run`
-- the operator: :mod:`.process` in a :mod:`.sandbox` that :mod:`.host` prepares, or :mod:`.pod`
+- the operator: :mod:`.process` in a :mod:`cluster.host.sandbox` that :mod:`.host` prepares, or :mod:`.pod`
 - the input: :mod:`.steps`, :mod:`.stepfile`, :mod:`.setup`, :mod:`.earlier`
 - a whole check: :mod:`.testbed`, :mod:`.trial`, :mod:`.search`, :mod:`.editsearch`, :mod:`.permissions`,
   :mod:`.explorer`

@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
+from minik8s.cluster.host.sandbox import Sandbox
 from minik8s.cluster.operations.store.snapshots import Snapshot
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home, write
@@ -24,7 +25,6 @@ from minik8s.operatorcheck.checkpoint import Checkpoint
 from minik8s.operatorcheck.points import Action, Numbering, Occurrence, Point, common_actions
 from minik8s.operatorcheck.process import OperatorProcess
 from minik8s.operatorcheck.run import Observer, OperatorFailed, Run
-from minik8s.operatorcheck.sandbox import Sandbox
 
 #: Undisturbed runs before the first crash, and further ones before a difference is reported.
 _FIRST_RUNS = 3

@@ -13,6 +13,8 @@ import orjson
 
 from minik8s.apimachinery import meta
 from minik8s.cluster.certs.kubeconfig import Access, render
+from minik8s.cluster.host.incluster import API_NAMES, SERVICE_ACCOUNT, InCluster
+from minik8s.cluster.host.sandbox import IsolationUnavailable, Root, Sandbox
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.processes import control
 from minik8s.cluster.state import environment
@@ -21,15 +23,12 @@ from minik8s.net import relay, socketerror
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck.checkpoint import Ref, Version
 from minik8s.operatorcheck.process import OperatorProcess
-from minik8s.operatorcheck.proxy import API_NAMES
 from minik8s.operatorcheck.run import Observer
-from minik8s.operatorcheck.sandbox import IsolationUnavailable, Root, Sandbox
 from minik8s.operatorcheck.setup import Mount, Setup, client_configs, expanded
 
 _TMP = Path("/tmp")
 _HOSTS = Path("/etc/hosts")
 _CERTIFICATES = _TMP / "k8s-webhook-server/serving-certs"
-_SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _LOOPBACK = ("127.0.0.1", "localhost")
 
 
@@ -89,11 +88,14 @@ class Host:
         groups = ("system:masters", *(account.groups if account else ()))
         observer.proxy.pki.ensure(Request("operator", user, groups, client=True))
         self._mounts = self._setup.mounts()
-        self._write(_SERVICE_ACCOUNT / "namespace", self._setup.operator_namespace.encode())
-        self._write(_SERVICE_ACCOUNT / "token", None)  # of the Pod in which a CI job runs
+        self._account: dict[str, str] = {}
+        namespace = {"namespace": self._setup.operator_namespace}
         if self._in_cluster:
-            self._write(_SERVICE_ACCOUNT / "token", observer.proxy.issue_token(user, groups).encode())
-            self._write(_SERVICE_ACCOUNT / "ca.crt", observer.proxy.authority.read_bytes())
+            token = observer.proxy.issue_token(user, groups)
+            self._account = {"token": token, "ca.crt": observer.proxy.authority.read_text(), **namespace}
+        self._write(SERVICE_ACCOUNT / "token", None)  # of the Pod in which a CI job runs
+        for name, text in (self._account or namespace).items():
+            self._write(SERVICE_ACCOUNT / name, text.encode())
         if self._has_api_names:
             known = _HOSTS.read_bytes() if _HOSTS.exists() else b""
             self._write(_HOSTS, f"127.0.0.1 localhost {' '.join(API_NAMES)}\n".encode() + known)
@@ -132,17 +134,9 @@ class Host:
 
         stored = {ref: version.obj for ref, version in self._observer.recorder.objects.items()}
         named = environment.naming(self._folder / "operator.kubeconfig", self._observer.home.path.parent)
-        variables = environment.isolated(named, {**self._setup.environment(stored), **os.environ})
-        direct = ",".join(
-            filter(None, (variables.get("NO_PROXY") or variables.get("no_proxy"), *_LOOPBACK, *API_NAMES))
-        )
-        variables |= {
-            "TMPDIR": str(_TMP if self._root else self._folder / "tmp"),
-            "NO_PROXY": direct,
-            "no_proxy": direct,
-        }
-        if self._in_cluster:
-            variables |= {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(urlsplit(url).port)}
+        inherited = {**self._setup.environment(stored), **os.environ, **named}
+        variables = InCluster(url, account=self._account).environment(named["KUBECONFIG"], inherited)
+        variables["TMPDIR"] = str(_TMP if self._root else self._folder / "tmp")
         takes_arguments = self._root and self._setup.takes_arguments(self._command)
         arguments = [expanded(word, variables) for word in self._setup.arguments] if takes_arguments else []
         return [*self._command, *arguments], variables

@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
-from minik8s.operatorcheck.sandbox import Sandbox
+from minik8s.cluster.host.sandbox import Sandbox
 from minik8s.util.host import system
 
 #: Returns the command and its environment, given the proxy's URL.

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.host.incluster import API_NAMES
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.state.home import Home, write
 from minik8s.cluster.state.spec import Spec
@@ -27,7 +28,6 @@ from minik8s.operatorcheck.calls import Call, Reply
 Forward = Callable[[Call], Awaitable[Reply]]
 Handler = Callable[[Call, Forward], Awaitable[Reply]]
 
-API_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
 _HOP_BY_HOP = frozenset(("content-length", "transfer-encoding", "accept-encoding", "expect", "keep-alive"))
 #: Longer than any run, so that closing an idle connection adds no fault of its own.
 _IDLE_SECONDS = 24 * 3600

@@ -27,6 +27,7 @@ from minik8s.testing.clock import Clock
 from minik8s.testing.cluster import Cluster, Names
 from minik8s.testing.objects import NotInTime, Objects
 from minik8s.testing.report import FailureReporter
+from minik8s.testing.timeouts import scaled
 
 #: ``wait_until`` polls at first this often, in seconds, and later after this fraction of the time that it has waited.
 _POLL_SECONDS = 0.02
@@ -91,7 +92,7 @@ class SimulatedCluster(Cluster):
         __tracebackhide__ = True
         loop = self.simulation.loop
         began = loop.now
-        real_deadline = time.monotonic() + timeout
+        real_deadline = time.monotonic() + scaled(timeout)
         while True:
             try:
                 if last := holds():
@@ -234,8 +235,12 @@ class _Objects(Objects):
         super().__init__(client, cache)
         self._should_continue = should_continue
 
+    def _scaled(self, timeout: float) -> float:
+        """Virtual time is the same on every machine."""
+        return timeout
+
     async def _watch(self, resource: Any, name: str, namespace: str | None, wait: Any, timeout: float) -> Object:
-        real_deadline = time.monotonic() + timeout
+        real_deadline = time.monotonic() + scaled(timeout)
         while True:
             try:
                 return await super()._watch(resource, name, namespace, wait, timeout)

@@ -10,6 +10,7 @@
 - :mod:`testing.environment`: keeps the run away from the developer's own clusters
 - :mod:`testing.cluster`: the class behind the ``cluster`` fixture
 - :mod:`testing.objects`: applies, reads and waits for objects
+- :mod:`testing.program`: a program under test, which runs as in ``mk8s node shell``
 - :mod:`testing.report`: the cluster diagnostics attached to a failed test
 - :mod:`testing.faults`: ``cluster.faults``, which explores crashes with :mod:`operatorcheck.crashpoints`
 - :mod:`testing.faultrun`: what ``--mk8s-faults`` does around each test
@@ -24,10 +25,11 @@ if TYPE_CHECKING:
     from minik8s.testing.cluster import Cluster, ExternalClusterError, KubectlError
     from minik8s.testing.faults import FaultRule, Faults
     from minik8s.testing.objects import NotInTime
+    from minik8s.testing.program import Program
 
-__all__ = ["Clock", "Cluster", "ExternalClusterError", "FaultRule", "Faults", "KubectlError", "NotInTime"]
+__all__ = ["Clock", "Cluster", "ExternalClusterError", "FaultRule", "Faults", "KubectlError", "NotInTime", "Program"]
 #: The modules of the names that are not in :mod:`.cluster`.
-_MODULES = {"Clock": "clock", "FaultRule": "faults", "Faults": "faults", "NotInTime": "objects"}
+_MODULES = {"Clock": "clock", "FaultRule": "faults", "Faults": "faults", "NotInTime": "objects", "Program": "program"}
 
 
 def __getattr__(name: str) -> Any:

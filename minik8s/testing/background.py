@@ -8,6 +8,7 @@ from typing import Any
 
 from minik8s.cli.util.errors import CliError
 from minik8s.kubeclient.rest import ApiError
+from minik8s.testing.timeouts import scaled
 
 #: Errors that a test can cause itself. Any other is a bug in minik8s and keeps its full traceback.
 EXPECTED = (AssertionError, ApiError, CliError, LookupError)
@@ -46,7 +47,7 @@ class BackgroundLoop:
 
     def close(self, timeout: float = 10.0) -> None:
         """Wait up to ``timeout`` seconds for spawned work, then cancel the rest and stop the loop."""
-        concurrent.futures.wait(set(self._spawned), timeout)
+        concurrent.futures.wait(set(self._spawned), scaled(timeout))
         self.run(self._cancel_all())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()

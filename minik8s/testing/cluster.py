@@ -19,10 +19,11 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.warnings import print_warnings
 from minik8s.cluster import ClusterError, unsupported
 from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.host.sandbox import Sandbox
 from minik8s.cluster.operations.health.status import Status, status_of
 from minik8s.cluster.operations.lifecycle import temporary
 from minik8s.cluster.operations.lifecycle.up import UpOptions
-from minik8s.cluster.operations.nodes import membership
+from minik8s.cluster.operations.nodes import membership, shell
 from minik8s.cluster.operations.store import snapshots
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.processes.control import environment
@@ -35,19 +36,24 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import Compose, Kubeadm
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError, Client, Config
+from minik8s.kubeclient.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.testing import external
 from minik8s.testing.background import BackgroundLoop
 from minik8s.testing.clock import Clock
 from minik8s.testing.faults import Faults
 from minik8s.testing.objects import Condition, Manifest, NotInTime, Objects, read
+from minik8s.testing.program import Program, Ready
 from minik8s.testing.report import FailureReporter
+from minik8s.testing.timeouts import scaled
 from minik8s.util import wait
 from minik8s.util.host import programs, system
 
 #: Aliases, because the method ``Cluster.list`` shadows the builtin.
 type Names = list[str]
 type Found = list[Object]
+type Programs = list[Program]
 
+_REQUEST_TIMEOUT = 30.0
 _NEEDS_LINUX = (
     "containers need Linux, so the default node would only pretend to run pods: for real ones pass "
     '--mk8s-provider=compose (provider="compose"), or ask for @pytest.mark.cluster(hollow_nodes=1) or (nodes=0)'
@@ -106,6 +112,7 @@ class Cluster:
         context: str = "",
         **options: Any,
     ) -> None:
+        request_timeout = scaled(_REQUEST_TIMEOUT)
         settings = ClusterConfig.load(options.pop("settings", {}))
         if faults:
             settings.fault_injection = True
@@ -128,7 +135,8 @@ class Cluster:
                     self.own, manifests = thread.submit(_start, os.fspath(config), requested).result()
                 self.kubeconfig = self.own.home.kubeconfig
                 self._kept = self.own.kept
-            self.client = Client(Config.from_kubeconfig(str(self.kubeconfig)), user_agent="mk8s-testing")
+            connection = Config.from_kubeconfig(str(self.kubeconfig))
+            self.client = Client(connection, user_agent="mk8s-testing", timeout=request_timeout)
             self.client.on_warning = partial(print_warnings, set())
             self.url = self.client.config.server
             self.objects = Objects(self.client, str(self._kept.folder / "kubectl"))
@@ -176,6 +184,30 @@ class Cluster:
         """Return the objects of a kind, such as ``"pods"``, that match a label selector."""
         return self._background.run(self.objects.list(kind, namespace or self.namespace, selector))
 
+    def patch(
+        self,
+        reference: str,
+        patch: Object | Sequence[Object],
+        namespace: str = "",
+        *,
+        strategic: bool = False,
+        subresource: str = "",
+    ) -> Object:
+        """Change some fields of an object such as ``deployment/web``, and return the stored object.
+
+        A dict is a JSON merge patch: None removes a field, and a list replaces the whole list. With ``strategic``, the
+        lists of built-in kinds are merged by their keys, as ``kubectl patch`` does. A list of operations is a JSON
+        patch. ``subresource`` is ``"status"``, for example.
+        """
+        __tracebackhide__ = True
+        merge = STRATEGIC_MERGE_PATCH if strategic else MERGE_PATCH
+        kind = merge if isinstance(patch, dict) else JSON_PATCH
+        if isinstance(patch, str) or (strategic and kind == JSON_PATCH):
+            raise TypeError("a patch is a dict of fields, or, without strategic, a list of JSON patch operations")
+        return self._background.run(
+            self.objects.patch(reference, patch, namespace or self.namespace, kind, subresource)
+        )
+
     def delete(self, reference: str, namespace: str = "") -> None:
         """Delete an object without waiting for its removal. Use ``wait_for(reference, "delete")`` to wait."""
         self._background.run(self.objects.delete(reference, namespace or self.namespace))
@@ -205,6 +237,7 @@ class Cluster:
         ``what`` describes the condition in the failure message, such as "the shop answers".
         """
         __tracebackhide__ = True
+        timeout = scaled(timeout)
         for _ in wait.attempts(timeout, 0.02):
             try:
                 last = holds()
@@ -267,7 +300,7 @@ class Cluster:
         command, variables = ([program], self.environment) if program else self._mk8s()
         process = subprocess.run(
             [*command, f"--namespace={self.namespace}", *arguments],
-            input=input, capture_output=True, text=True, timeout=timeout, env=variables, check=False,
+            input=input, capture_output=True, text=True, timeout=scaled(timeout), env=variables, check=False,
         )  # fmt: skip
         if process.returncode:
             raise KubectlError(arguments, process)
@@ -276,6 +309,73 @@ class Cluster:
     def _mk8s(self) -> tuple[Names, dict[str, str]]:
         """Return the command prefix and the environment that run ``mk8s`` against this cluster."""
         return [sys.executable, "-P", "-m", "minik8s"], isolated(self._cluster_variables, environment())
+
+    @contextlib.contextmanager
+    def run_program(
+        self,
+        command: Sequence[str | os.PathLike[str]],
+        *,
+        ready: Ready = None,
+        service_account: str = "",
+        env: Mapping[str, str] | None = None,
+        node: str = "",
+        timeout: float = 60.0,
+    ) -> Iterator[Program]:
+        """Run a local program during the block, as ``mk8s node shell`` does. A failed test's report shows its output.
+
+        The block begins once the program has printed the text ``ready``, or the function ``ready`` returns something
+        true. Raises AssertionError if the program ends before, and NotInTime after ``timeout`` seconds.
+
+        ``service_account`` is ``NAMESPACE/NAME``, or a name in the default namespace. Without one, the program is the
+        administrator. ``env`` is added to its environment. ``node`` defaults to the first. In a cluster that has no
+        node with this machine's files, the default is this machine, from which the program reaches only the API.
+        """
+        __tracebackhide__ = True
+        if isinstance(command, str) or not command:
+            raise TypeError('a command is a list of words, such as ["python", "operator.py"]')
+        assert self._kept
+        words = [os.fspath(word) for word in command]
+        account = service_account
+        if account and "/" not in account:
+            account = f"{self.namespace}/{account}"
+        with contextlib.closing(Sandbox(environment())) as sandbox:
+            prefix, variables = self._place(sandbox, node or next(iter(self._local_nodes), ""), account)
+            program = Program(words, sandbox, self._kept.folder)
+            self.programs.append(program)
+            try:
+                variables |= {"PYTHONUNBUFFERED": "1", **(env or {})}
+                program.start([*prefix, *words], variables, ready, scaled(timeout))
+                yield program
+            finally:
+                program.stop()
+
+    @cached_property
+    def programs(self) -> Programs:
+        """The programs whose output belongs in the report of the present test."""
+        return []
+
+    @property
+    def _local_nodes(self) -> dict[str, str]:
+        """The address of each node on which a program has this machine's files."""
+        if self.own is None or isinstance(self.own.spec.layout, Compose):
+            return {}
+        spec = provider_of(self.home).spec
+        return {node: spec.node_address(node) for node in spec.node_names}
+
+    def _place(self, sandbox: Sandbox, node: str, account: str) -> tuple[Names, dict[str, str]]:
+        """Move a sandbox onto a node. Return what goes before the program's command, and its environment."""
+        if not (self.own or node or account):
+            return [], self.environment
+        provider = provider_of(self.home)
+        if node:
+            shell.require_node(provider, node)
+        namespaces = provider.nodes.namespaces(node) if node else {}
+        if node and not namespaces:  # it is a container
+            command, variables = self._mk8s()
+            flags = [f"--name={self.home.name}", *([f"--service-account={account}"] if account else [])]
+            return [*command, "node", "shell", node, *flags, "--"], variables
+        config = self._background.run(shell.configuration(provider, node, account, self.namespace))
+        return [], sandbox.enter(namespaces, node, config, self.environment)
 
     @contextlib.contextmanager
     def port_forward(self, target: str, port: int | str) -> Iterator[int]:
@@ -296,9 +396,9 @@ class Cluster:
 
     def certificate(self, *names: str) -> Certificate:
         """Issue a serving certificate for a test server, such as a webhook. ``names`` are its DNS names and IPs
-        (default: localhost).
+        (default: localhost, and the nodes on which ``run_program`` can run it).
         """
-        names = names or ("localhost", "127.0.0.1")
+        names = names or tuple(dict.fromkeys(("localhost", "127.0.0.1", *self._local_nodes.values())))
         assert self._kept
         pki = Pki(self._kept.folder / "certificates")
         pki.authority("ca", "mk8s-testing")

@@ -50,8 +50,8 @@ class RunEnvironment:
         self._inherited = inherited
         self._cleanup = contextlib.ExitStack()
         self._cleanup.callback(_apply, _current())
-        self._cleanup.callback(_set, external.ORIGINAL_KUBECONFIG, os.environ.get(external.ORIGINAL_KUBECONFIG))
-        os.environ.setdefault(external.ORIGINAL_KUBECONFIG, os.pathsep.join(external.files()))
+        self._cleanup.callback(_set, environment.ORIGINAL_KUBECONFIG, os.environ.get(environment.ORIGINAL_KUBECONFIG))
+        os.environ.setdefault(environment.ORIGINAL_KUBECONFIG, os.pathsep.join(external.files()))
 
         folder = self._create_home()
         (folder / "kubeconfig").write_bytes(environment.refusing_kubeconfig(_REFUSAL))

@@ -8,11 +8,9 @@ from typing import Any
 import orjson
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.state.environment import ORIGINAL_KUBECONFIG
 from minik8s.cluster.state.home import write
 from minik8s.kubeclient.config.kubeconfigfile import merged
-
-#: In a pytest run that has replaced ``$KUBECONFIG``, the files that the developer's clients would read.
-ORIGINAL_KUBECONFIG = "MK8S_ORIGINAL_KUBECONFIG"
 
 
 def files(variables: Mapping[str, str] = os.environ) -> list[str]:

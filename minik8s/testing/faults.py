@@ -9,6 +9,7 @@ from minik8s.kubeclient import ApiError
 from minik8s.operatorcheck.crashpoints import CrashPoint, ExploredCluster, Explorer
 from minik8s.testing.background import BackgroundLoop
 from minik8s.testing.objects import NotInTime
+from minik8s.testing.timeouts import scaled
 from minik8s.util import wait
 
 #: The User-Agents of what a test sets up and checks with: the ``cluster`` fixture, kubectl and ``mk8s``.
@@ -37,6 +38,7 @@ class FaultRule:
     def wait(self, timeout: float = 30.0) -> None:
         """Wait until the fault has been injected. Raises NotInTime after ``timeout`` seconds."""
         __tracebackhide__ = True
+        timeout = scaled(timeout)
         if not wait.until(lambda: self.fired, timeout, 0.02):
             criteria = ", ".join(f"{key}={value!r}" for key, value in self._rule.items() if value)
             raise NotInTime(f"not within {timeout:g} s: nothing matched the rule {criteria}")
@@ -142,7 +144,7 @@ class Faults:
         state after ``timeout`` seconds.
         """
         __tracebackhide__ = True
-        explorer = Explorer(self._cluster, self._run, self.clear, client, settle, timeout)
+        explorer = Explorer(self._cluster, self._run, self.clear, client, scaled(settle), scaled(timeout))
         return explorer.explore([os.fspath(word) for word in command], env or {}, scenario, state, write)
 
     def _add(self, fault: str, kind: str, match: dict[str, Any]) -> FaultRule:

@@ -18,6 +18,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.restmapper import RESTMapper
 from minik8s.diagnosis import Diagnosis, diagnose
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError, Client
+from minik8s.testing.timeouts import scaled
 from minik8s.util.formats.yamlwriter import dump
 
 #: A path, the text of a manifest, an object, or several of them.
@@ -113,6 +114,12 @@ class Objects:
             f"the server has no kind {kind!r} in {api_version!r}: was its CustomResourceDefinition applied?"
         )
 
+    async def patch(self, reference: str, patch: Any, namespace: str, content_type: str, subresource: str) -> Object:
+        resource, name = await self._parse(reference)
+        return await resource.at(self.client).patch(
+            name, patch, resource.in_namespace(namespace), content_type=content_type, subresource=subresource or None
+        )
+
     async def delete(self, reference: str, namespace: str) -> None:
         """Delete an object without waiting for its removal. An object that is already gone is not an error."""
         resource, name = await self._parse(reference)
@@ -159,10 +166,14 @@ class Objects:
         resource, name = await self._parse(reference)
         scope = resource.in_namespace(namespace)
         wait = _Wait(condition)
+        timeout = self._scaled(timeout)
         try:
             return await self._watch(resource, name, scope, wait, timeout)
         except TimeoutError:
             raise NotInTime(await self._timeout_message(resource, reference, scope, wait, timeout)) from None
+
+    def _scaled(self, timeout: float) -> float:
+        return scaled(timeout)
 
     async def _watch(
         self, resource: ApiResource, name: str, namespace: str | None, wait: _Wait, timeout: float

@@ -15,7 +15,7 @@ import pytest
 
 from minik8s import USE_WSL
 from minik8s.pytestversion import TOO_OLD, hookimpl, stash_key
-from minik8s.testing import clients
+from minik8s.testing import clients, timeouts
 
 if TYPE_CHECKING:
     from minik8s.testing.clock import Clock
@@ -199,6 +199,10 @@ def _seed(config: pytest.Config) -> int | None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", _MARKER)
+    try:
+        timeouts.scaled(1)
+    except ValueError as error:
+        raise pytest.UsageError(str(error)) from None
     if TOO_OLD and config.getini(_START_EARLY):
         raise pytest.UsageError(f"{_START_EARLY}: {TOO_OLD}")
     if config.getoption("--mk8s-kubernetes-version") and config.getoption("--mk8s-context"):
@@ -438,7 +442,7 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
 
 @hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Iterator[None]:
-    """Attach the cluster's events and logs since the previous test to the report of a failure."""
+    """Attach the programs' output, and the cluster's events and logs, since the previous test to a failure's report."""
     report: Any = yield
     cluster = _cluster_of(item)
     if report.when == "call" and (run := item.stash.get(_fault_run, None)):
@@ -453,7 +457,8 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     if sys.platform != "linux" and getattr(cluster, "own", None):
         report.mk8s_hollow = cluster.own.spec.hollow_nodes > 0
     if cluster and report.failed and report.when != "teardown":
-        report.sections += cluster.since.sections()
+        report.sections += [program.section() for program in cluster.programs] + cluster.since.sections()
     if cluster and report.when == "teardown":
         cluster.since = type(cluster.since)(cluster)
+        cluster.programs = [program for program in cluster.programs if program.end_test()]
     return report

@@ -13,7 +13,7 @@ MAX_SIGNATURE_COLUMNS = 80
 #: Aliases that only a module's own code needs.
 SPELLED_OUT = {"Found": "list[Object]", "Names": "list[str]"}
 #: Classes whose instances a ``Cluster`` provides. Users do not construct them.
-PROVIDED = ("testing.Clock", "testing.Faults", "testing.FaultRule")
+PROVIDED = ("testing.Clock", "testing.Faults", "testing.FaultRule", "testing.Program")
 INTRODUCTION = """# Python API
 
 <!-- fmt:off -->
@@ -42,9 +42,10 @@ SECTIONS = (
         " other fixtures.",
         "test_deployment.py",
         {
-            "testing.Cluster": "apply get list delete wait_for wait_until why kubectl logs port_forward fresh_namespace load_image "
-            "build_image certificate snapshot restore status kill reboot components nodes environment clock faults "
+            "testing.Cluster": "apply get list patch delete wait_for wait_until why kubectl logs run_program port_forward fresh_namespace "
+            "load_image build_image certificate snapshot restore status kill reboot components nodes environment clock faults "
             "home close",
+            "testing.Program": "output returncode stop",
             "testing.NotInTime": "",
             "testing.KubectlError": "",
             "testing.ExternalClusterError": "",

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -21,11 +22,25 @@ async def main():
     print((await connection.call(cri_pb2.VersionRequest())).runtime_name)
 asyncio.run(main())
 """
+IN_CLUSTER = """
+import asyncio
+from minik8s.kubeclient import ApiError, Client, Config
+async def main(config):
+    async with Client(config) as client:
+        review = await client.resource("authentication.k8s.io/v1", "selfsubjectreviews").create({"metadata": {}})
+        print(review["status"]["userInfo"]["username"])
+        try:
+            await client.resource("v1", "nodes").list()
+        except ApiError as error:
+            print(error.code)
+asyncio.run(main(Config.in_cluster()))
+asyncio.run(main(Config.load()))
+"""
 
 
-def shell(cluster: Cluster, node, *command, **options):
-    arguments = [LAUNCHER, "node", "shell", node, "--name", cluster.home.name, "--", *command]
-    environment = {**os.environ, "MK8S_HOME": str(cluster.home.path.parent)}
+def shell(cluster: Cluster, node, *command, flags=(), variables=None, **options):
+    arguments = [LAUNCHER, "node", "shell", node, "--name", cluster.home.name, *flags, "--", *command]
+    environment = {**os.environ, "MK8S_HOME": str(cluster.home.path.parent), **(variables or {})}
     return subprocess.run(arguments, env=environment, capture_output=True, text=True, timeout=120, **options)
 
 
@@ -80,3 +95,34 @@ def test_why_names_a_host_path_that_two_nodes_write_to(cluster, tmp_path):
         cluster.wait_for(f"pod/writer-{number}", "Ready")
     answer = " ".join(run(cluster, str(LAUNCHER), "why", "pod/writer-1").stdout.split())
     assert f"shares the hostPath {tmp_path} with pod/writer-2 on node-2" in answer
+
+
+@pytest.mark.binary("kubectl")
+def test_a_shell_reaches_this_cluster_and_no_other(cluster, tmp_path):
+    files = [tmp_path / ".kube/config", tmp_path / ".kube/staging", tmp_path / "listed"]
+    files[0].parent.mkdir()
+    for file in files:
+        file.write_text("production")
+    variables = {"HOME": str(tmp_path), "KUBECONFIG": str(files[2]), "KUBERNETES_SERVICE_HOST": "127.0.0.9", "A": "b"}
+    variables["HTTPS_PROXY"] = "http://127.0.0.1:1"
+    script = f"""kubectl get node node-2 -o name; cmp $KUBECONFIG ~/.kube/config; cmp $KUBECONFIG {files[2]}
+        ls ~/.kube; echo $A ${{KUBERNETES_SERVICE_HOST-none}} $MK8S_NODE_IP; pwd -P; echo kept >~/new"""
+    done = shell(cluster, "node-2", "sh", "-ec", script, variables=variables, cwd=tmp_path)
+    address = cluster.get("node/node-2")["status"]["addresses"][0]["address"]
+    assert done.stdout.split() == ["node/node-2", "config", "b", "none", address, str(tmp_path)], done.stderr
+    assert [file.read_text() for file in (*files, tmp_path / "new")] == [*["production"] * 3, "kept\n"]
+
+
+def test_a_service_account_has_only_its_rights_and_leaves_no_token(cluster, namespace):
+    flag = f"--service-account={namespace}/default"
+    done = shell(cluster, "node-1", sys.executable, "-c", IN_CLUSTER, flags=[flag])
+    assert done.stdout.split() == [f"system:serviceaccount:{namespace}:default", "403"] * 2, done.stderr
+    assert not os.path.exists("/run/mk8s-shell")
+    token = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")  # a CI job's pod has its own
+    assert not token.exists() or token.read_text() != namespace
+
+
+@pytest.mark.parametrize("account", ["", "operator", "default/absent"])
+def test_a_wrong_service_account_runs_nothing(cluster, account):
+    done = shell(cluster, "node-1", "echo", "ran", flags=[f"--service-account={account}"])
+    assert (done.returncode, done.stdout, done.stderr[:7]) == (1, "", "error: ")

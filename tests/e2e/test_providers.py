@@ -50,6 +50,17 @@ COMMANDS = {
         r"\ncontrollers +\d+ +\S+ +paused.*controllers resumed",
     ),
     "node shell": ("echo in | ./mk8s node shell node-1 -- sh -c 'cat; exit 7' || echo $?", r"^in\n7\n$"),
+    "node shell --service-account": (
+        "WORD=kept retry ./mk8s node shell node-1 --service-account default/default -- sh -ec 'echo $WORD;"
+        'cd /var/run/secrets/kubernetes.io/serviceaccount; curl -sS --cacert ca.crt -H "Authorization: Bearer $(cat token)"'
+        " https://kubernetes.default/api/v1/nodes'; ./mk8s node shell node-1 -- kubectl get nodes -o name",
+        r"^kept\n.*system:serviceaccount:default:default.* cannot list .*node/node-1\n",
+    ),
+    "node shell, terminated": (
+        "./mk8s node shell node-1 -- sh -c 'trap \"echo ended; exit\" TERM; echo began; while :; do sleep 0.1; done' >said &"
+        "retry grep began said; kill $!; wait $! || true; cat said",
+        r"began\nended\n$",
+    ),
     "node add, partition, node remove": (
         "./mk8s node add; ./mk8s partition node-2; ./mk8s status || ./mk8s partition --heal; retry ./mk8s status;"
         "./mk8s node remove node-2; ./mk8s get nodes -o name",

@@ -4,8 +4,8 @@ import pytest
 
 from minik8s.cli.__main__ import main
 from minik8s.cli.local.operator import _read_manifests
+from minik8s.cluster.host.sandbox import Root
 from minik8s.operatorcheck.earlier import read_accepted
-from minik8s.operatorcheck.sandbox import Root
 from minik8s.operatorcheck.setup import Setup, expanded
 from minik8s.operatorcheck.stepfile import read_steps
 from minik8s.operatorcheck.steps import Target, creating, default_steps

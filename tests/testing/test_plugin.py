@@ -92,7 +92,8 @@ def test_plugin_does_not_interfere_with_a_projects_own_cluster_fixture(tmp_path:
 def test_the_sample_project_passes_outside_this_repository(prefix: list[str], flags: list[str], tmp_path: Path) -> None:
     project = tmp_path / "project"
     shutil.copytree(REPOSITORY / "examples" / "operator", project, ignore=shutil.ignore_patterns("__pycache__"))
-    done = run([*prefix, *PYTEST, *flags], project, MK8S_HOME=str(tmp_path / "home"), LOGNAME="tester")  # for kopf
+    variables = {"MK8S_HOME": str(tmp_path / "home"), "MK8S_TIMEOUT_SCALE": "4", "LOGNAME": "tester"}  # kopf needs one
+    done = run([*prefix, *PYTEST, *flags], project, **variables)
     assert "10 passed" in done.stdout, done.stdout + done.stderr
     assert [*(tmp_path / "home" / ".temporary").iterdir()] == []
 

@@ -33,7 +33,7 @@ def configure(settings: kopf.OperatorSettings, **_: Any) -> None:
     settings.posting.enabled = True
     settings.admission.managed = "greeters.example.com"
     settings.admission.server = kopf.WebhookServer(
-        addr=os.environ.get("WEBHOOK_ADDRESS", "127.0.0.1"),
+        addr=os.environ.get("WEBHOOK_ADDRESS") or os.environ.get("MK8S_NODE_IP", "127.0.0.1"),
         certfile=os.environ["WEBHOOK_CERTIFICATE"],
         pkeyfile=os.environ["WEBHOOK_KEY"],
         cafile=os.environ["WEBHOOK_AUTHORITY"],

@@ -1,34 +1,37 @@
-"""Runs the operator inside the test process, so that breakpoints work. It watches all namespaces."""
+"""Runs the operator as if it were in the cluster, for all tests. It watches all namespaces."""
 
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-from kopf.testing import KopfRunner
 
 PROJECT = Path(__file__).parent.parent
-CRD = PROJECT / "deploy" / "crd.yaml"
+OPERATOR = [sys.executable, "-m", "kopf", "run", "--standalone", "-A", PROJECT / "controllers" / "greeter.py"]
 
 
 @pytest.fixture(scope="session")
 def operator(cluster: Any) -> Iterator[None]:
-    cluster.apply(CRD)
-    webhook = cluster.certificate("127.0.0.1")
-    with pytest.MonkeyPatch.context() as environment:
-        environment.setenv("WEBHOOK_CERTIFICATE", str(webhook.certificate))
-        environment.setenv("WEBHOOK_KEY", str(webhook.key))
-        environment.setenv("WEBHOOK_AUTHORITY", str(webhook.authority))
-        if cluster.own:
-            # On a cluster that the tests started, build the image directly on the nodes, based on the host's programs.
-            layout = {"base": "mk8s.local/host", "to": "/voice"}
-            cluster.build_image(PROJECT / "image", "greeter-voice:test", cmd="/voice/say", **layout)
-            environment.setenv("GREETER_IMAGE", "greeter-voice:test")
-        with KopfRunner(["run", "--standalone", "--all-namespaces", "-m", "controllers.greeter"]):
-            cluster.wait_for(
-                "validatingwebhookconfiguration/greeters.example.com", lambda configuration: configuration["webhooks"]
-            )
-            yield
+    cluster.apply(PROJECT / "deploy")
+    webhook = cluster.certificate()
+    variables = {
+        "WEBHOOK_CERTIFICATE": str(webhook.certificate),
+        "WEBHOOK_KEY": str(webhook.key),
+        "WEBHOOK_AUTHORITY": str(webhook.authority),
+    }
+    if cluster.own:
+        # On a cluster that the tests started, build the image directly on the nodes, based on the host's programs.
+        layout = {"base": "mk8s.local/host", "to": "/voice"}
+        cluster.build_image(PROJECT / "image", "greeter-voice:test", cmd="/voice/say", **layout)
+        variables["GREETER_IMAGE"] = "greeter-voice:test"
+
+    def has_webhooks() -> bool:
+        kinds = ("mutatingwebhookconfiguration", "validatingwebhookconfiguration")
+        return all(cluster.get(f"{kind}/greeters.example.com")["webhooks"] for kind in kinds)
+
+    with cluster.run_program(OPERATOR, env=variables, ready=has_webhooks):
+        yield
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Creates a mount namespace that can be kept alive by mounting it.
+"""Creates mount namespaces: for a program's private files, and one that can be kept alive by mounting it.
 
 The kernel mounts only a namespace that is newer than the caller's, and tells that by their ids. From Linux 6.18, each
 CPU has a range of ids of its own, so a new namespace can have the lower one.
@@ -8,10 +8,41 @@ import errno
 import fcntl
 import os
 import sys
+from pathlib import Path
 
+from minik8s.util.host import system
 from minik8s.util.linux import syscalls
 
 _NS_GET_MNTNS_ID = 0x8008B705
+
+
+def isolate(*, own_network: bool = False) -> None:
+    """Move this process into a mount namespace whose mounts no other sees. Without privileges, that takes a user
+    namespace. Raises OSError.
+    """
+    user = os.geteuid()
+    group = os.getegid()
+    spaces = syscalls.CLONE_NEWNS | (syscalls.CLONE_NEWNET if own_network else 0)
+    try:
+        syscalls.unshare(spaces)
+    except OSError:
+        syscalls.unshare(spaces | syscalls.CLONE_NEWUSER)
+        for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
+            Path("/proc/self", name).write_text(text)
+    syscalls.make_rslave("/")
+
+
+def can_isolate() -> bool:
+    """Return whether :func:`isolate` works. A child tries it, since a failure halfway cannot be undone."""
+    if not system.LINUX:
+        return False
+    if pid := os.fork():
+        return os.waitpid(pid, 0)[1] == 0
+    try:
+        isolate()
+        os._exit(0)
+    finally:
+        os._exit(1)
 
 
 def unshare() -> None:

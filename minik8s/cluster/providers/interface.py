@@ -22,6 +22,7 @@ from minik8s.cluster.state.spec import Spec
 if TYPE_CHECKING:
     from minik8s.cluster.deadline import Deadline
     from minik8s.cluster.host.findings import Finding
+    from minik8s.cluster.host.incluster import InCluster
     from minik8s.cluster.providers.orchestration import Edits
     from minik8s.cluster.providers.usage import Usage
     from minik8s.kubeclient import Client
@@ -308,7 +309,17 @@ class Nodes(ABC):
         """
 
     @abstractmethod
-    def enter(self, node: str, command: list[str]) -> int:
+    def network(self, node: str) -> InCluster:
+        """Return the configuration of a program on a node, as yet without credentials. This does not call the API."""
+
+    @abstractmethod
+    def namespaces(self, node: str) -> dict[str, str]:
+        """Return the namespaces, by kind, in which a program has a node's network and this machine's files. There are
+        none if the node is a container.
+        """
+
+    @abstractmethod
+    def enter(self, node: str, command: list[str], config: InCluster) -> int:
         """Run a command, by default a shell, on a node with our streams. Return its exit code, or become it."""
 
 

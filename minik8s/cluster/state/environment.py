@@ -7,6 +7,9 @@ import json
 import os
 from collections.abc import Mapping
 
+#: In a pytest run that has replaced ``$KUBECONFIG``, the files that the developer's clients would read.
+ORIGINAL_KUBECONFIG = "MK8S_ORIGINAL_KUBECONFIG"
+
 _POD = "SERVICE_HOST SERVICE_PORT SERVICE_PORT_HTTPS PORT PORT_443_TCP PORT_443_TCP_ADDR MASTER AUTH_TOKEN"
 _HELM = "APISERVER CONTEXT TOKEN CAFILE ASUSER ASGROUPS INSECURE_SKIP_TLS_VERIFY TLS_SERVER_NAME"
 _TERRAFORM = (

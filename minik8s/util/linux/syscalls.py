@@ -146,9 +146,9 @@ def _mount_setattr(tree: int, added: int, propagation: int, action: str) -> None
     _call("syscall", _MOUNT_SETATTR, tree, b"", flags, attributes, len(attributes), action=action)
 
 
-def move_mount(tree: int, target: str, *, action: str = "") -> None:
-    """Attach the mounts of :func:`open_tree` at ``target``, following symlinks."""
-    flags = _MOVE_MOUNT_F_EMPTY_PATH | _MOVE_MOUNT_T_SYMLINKS
+def move_mount(tree: int, target: str, *, follow_symlinks: bool = True, action: str = "") -> None:
+    """Attach the mounts of :func:`open_tree` at ``target``."""
+    flags = _MOVE_MOUNT_F_EMPTY_PATH | (_MOVE_MOUNT_T_SYMLINKS if follow_symlinks else 0)
     _call("syscall", _MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(target), flags, action=action)
 
 

@@ -1,4 +1,4 @@
-"""The steps that remove, reboot and enter a running cluster's nodes, and that remove its machines."""
+"""The steps that remove and reboot a running cluster's nodes, and that remove its machines."""
 
 import asyncio
 import contextlib
@@ -46,17 +46,6 @@ def running(home: Home) -> Spec:
     provider = provider_of(home)
     provider.nodes.require_joinable()
     return provider.spec
-
-
-def enter(home: Home, node: str, command: list[str]) -> int:
-    """Run a command or a shell on a node, as :meth:`Nodes.enter` does."""
-    provider = provider_of(home)
-    if node not in provider.spec.node_names:
-        known = ", ".join(provider.spec.node_names) or "none at all"
-        raise ClusterError(f"cluster {home.name} has no node {node} on this machine, but {known}")
-    if not provider.is_running():
-        raise ClusterError(f"cluster {home.name} does not run: {provider.start_command}")
-    return provider.nodes.enter(node, command)
 
 
 async def is_unreachable_remote(home: Home, node: str, *, may_be_gone: bool = False) -> bool:

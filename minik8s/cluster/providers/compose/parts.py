@@ -6,11 +6,13 @@ import re
 import signal
 import time
 from collections.abc import Iterator
+from ipaddress import ip_network
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from minik8s.apimachinery import meta
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host.incluster import InCluster
 from minik8s.cluster.host.networking import overlaps
 from minik8s.cluster.planning import compose as plan
 from minik8s.cluster.progress import Progress
@@ -35,6 +37,7 @@ from minik8s.cluster.providers.interface import (
 from minik8s.cluster.providers.usage import Usage
 from minik8s.cluster.state import disk as diskstate
 from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
+from minik8s.cluster.state.spec import KIND_POD_CIDR, SERVICE_CIDR
 from minik8s.util import wait
 
 _FULL_BELOW_KIBIBYTES = 1024
@@ -171,10 +174,19 @@ class ComposeNodes(Nodes):
             "under Compose a hostPath is a path of Docker's machine, for all nodes: copy the files there"
         )
 
-    def enter(self, node: str, command: list[str]) -> int:
+    def network(self, node: str) -> InCluster:
+        variables = environment_of(self._stack.alive(f"kubelet-{node}"))
+        address = variables["ADDRESS"]
+        services = ip_network(variables.get("SERVICE_CIDR", SERVICE_CIDR))
+        ranges = [str(ip_network(f"{address}/24", strict=False)), KIND_POD_CIDR, str(services)]
+        return InCluster(toolbox.API_SERVER, address, str(services[10]), ranges)
+
+    def namespaces(self, node: str) -> dict[str, str]:
+        return {}
+
+    def enter(self, node: str, command: list[str], config: InCluster) -> int:
         with self._project.engine() as api:
-            # env reports a missing command as a shell does.
-            return terminal.run(api, self._stack.alive(f"kubelet-{node}")["Id"], ["env", "--", *(command or ["bash"])])
+            return terminal.run_on_node(api, self._stack.alive(f"kubelet-{node}")["Id"], node, command, config)
 
 
 class ComposeFaults(Faults):

@@ -9,6 +9,7 @@ from urllib.parse import urlsplit
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import filesystem
+from minik8s.cluster.host.incluster import InCluster
 from minik8s.cluster.planning.kubeadm import control_plane
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.providers import probe
@@ -16,7 +17,7 @@ from minik8s.cluster.providers.interface import DOWN, Foreground, Handle, Member
 from minik8s.cluster.providers.kubeadm import checks, staticpods
 from minik8s.cluster.providers.kubeadm.foreground import static_pod
 from minik8s.cluster.providers.kubeadm.pods import STATIC_PODS, Pod, Pods
-from minik8s.cluster.providers.supervisor import logfile, nsenter, parts, processtable
+from minik8s.cluster.providers.supervisor import logfile, parts, processtable, shell
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import Rootless
@@ -102,10 +103,18 @@ class KubeadmNodes(parts.SupervisedNodes):
         directory, name = os.path.split(source.rstrip("/"))
         descriptor = os.open(directory or ".", os.O_PATH)
         os.set_inheritable(descriptor, True)
-        return self.enter(node, ["sh", "-c", _COPY, "cp", f"/proc/self/fd/{descriptor}/{name}", destination])
+        return self._log_in(node, ["sh", "-c", _COPY, "cp", f"/proc/self/fd/{descriptor}/{name}", destination])
 
-    def enter(self, node: str, command: list[str]) -> int:
-        return nsenter.run(self._cluster.spec, self._cluster.home, node, command, self._pods.namespaces(node))
+    def namespaces(self, node: str) -> dict[str, str]:
+        return {kind: path for kind, path in self._pods.namespaces(node).items() if kind != "mnt"}
+
+    def enter(self, node: str, command: list[str], config: InCluster) -> int:
+        """Log in to the node. A program with a service account is the user's own, and keeps the machine's files."""
+        return super().enter(node, command, config) if config.account else self._log_in(node, command)
+
+    def _log_in(self, node: str, command: list[str]) -> int:
+        address = self._cluster.spec.node_address(node)
+        return shell.run_among_own_files(node, command, self._pods.namespaces(node), address)
 
 
 class KubeadmFaults(parts.SupervisedFaults):
@@ -160,5 +169,5 @@ class KubeadmAdvice(parts.SupervisedAdvice):
         if component not in STATIC_PODS:
             return super().flag_advice(component)
         manifest = f"/etc/kubernetes/manifests/{STATIC_PODS[component]}.yaml"
-        shell = f"mk8s node shell {control_plane(self._cluster.spec)} --name {self._cluster.home.name}"
-        return f"if a flag is wrong, correct it in {manifest}, from: {shell}"
+        command = f"mk8s node shell {control_plane(self._cluster.spec)} --name {self._cluster.home.name}"
+        return f"if a flag is wrong, correct it in {manifest}, from: {command}"

@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from functools import partial
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.host.incluster import InCluster
 from minik8s.cluster.host.networking import network, overlaps
+from minik8s.cluster.planning import joined
 from minik8s.cluster.planning.fullplan import full_plan
 from minik8s.cluster.planning.parts import Process
 from minik8s.cluster.processes import control
@@ -32,6 +34,7 @@ from minik8s.cluster.state import disk, pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, Joined
+from minik8s.kubeclient.config.kubeconfig import Config
 from minik8s.util import wait
 from minik8s.util.host import system
 
@@ -100,10 +103,24 @@ class SupervisedNodes(Nodes):
 
         return hostpaths.copy(self._cluster.spec, self._cluster.home, source, node, destination)
 
-    def enter(self, node: str, command: list[str]) -> int:
-        from minik8s.cluster.providers.supervisor import nsenter  # noqa: PLC0415
+    def network(self, node: str) -> InCluster:
+        spec = self._cluster.spec
+        if isinstance(spec.role, Joined):
+            spec = joined.local_view(spec)
+        server = Config.from_kubeconfig(str(self._cluster.home.kubeconfigs / f"proxy-{node}")).server
+        nameserver = spec.dns_address if spec.has_addon("dns") else ""
+        ranges = [spec.subnet, *spec.cluster_cidrs.split(","), *spec.service_cidrs.split(",")]
+        return InCluster(server, spec.node_address(node), nameserver, ranges)
 
-        return nsenter.run(self._cluster.spec, self._cluster.home, node, command, {})
+    def namespaces(self, node: str) -> dict[str, str]:
+        from minik8s.cluster.providers.supervisor import shell  # noqa: PLC0415
+
+        return shell.namespaces_of(self._cluster.home, node)
+
+    def enter(self, node: str, command: list[str], config: InCluster) -> int:
+        from minik8s.cluster.providers.supervisor import shell  # noqa: PLC0415
+
+        return shell.run(self._cluster.spec, self._cluster.home, node, command, self.namespaces(node), config)
 
 
 class SupervisedFaults(Faults):

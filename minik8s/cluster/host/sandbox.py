@@ -1,12 +1,14 @@
-"""Runs the operator in network and mount namespaces of its own, so that copies of it can use the same ports and paths.
+"""Starts and stops a program under test: for the pytest plugin, ``mk8s operator check`` and ``explore_crashes``.
 
-A helper process holds the namespaces, starts the operator, and creates sockets in them for its parent. When the parent
-goes, in whatever way, the helper kills the operator.
+A helper process holds the program's namespaces, starts it, and creates sockets in them for its parent. When the parent
+goes, in whatever way, the helper kills the program.
 
-    python -m minik8s.operatorcheck.sandbox DESCRIPTOR [ROOT [network]]
+    python -m minik8s.cluster.host.sandbox DESCRIPTOR [ROOT [network]]
 
-The operator's root directory is a plain directory of symbolic links into the machine's, which is mounted below it in
-the new namespace only. So files can be added at any path without touching the machine.
+The helper either enters a node, as ``mk8s node shell`` does, or has a network and a root directory of its own, so that
+copies of a program can use the same ports and paths. That root is a plain directory of symbolic links into the
+machine's, which is mounted below it in the new namespace only. So files can be added at any path and at any time,
+without touching the machine.
 """
 
 import contextlib
@@ -16,11 +18,15 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 from collections.abc import Mapping, Sequence
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from minik8s.operatorcheck import CheckError
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host import mountns
+from minik8s.cluster.host.incluster import InCluster
 from minik8s.util.host import system
 from minik8s.util.linux import syscalls
 from minik8s.util.linux.rtnetlink import Rtnetlink
@@ -30,12 +36,12 @@ _LOOPBACK_INDEX = 1
 _MAX_MESSAGE = 1 << 20
 
 
-class IsolationUnavailable(CheckError):
+class IsolationUnavailable(ClusterError):
     """This machine does not let the user create namespaces."""
 
 
 class Root:
-    """The operator's root directory. Paths are absolute, as the operator sees them."""
+    """The program's root directory. Paths are absolute, as the program sees them."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -44,13 +50,13 @@ class Root:
         (folder / _MACHINE).mkdir()
 
     def directory(self, path: Path) -> Path:
-        """Make a directory private to the operator, keeping the machine's entries in it. Return where it is stored."""
+        """Make a directory private to the program, keeping the machine's entries in it. Return where it is stored."""
         for parent in reversed(path.parents):  # a link on the way, such as /var/run, must resolve in the new root
             self._make_private(parent.resolve())
         return self._make_private(path.resolve())
 
     def write(self, path: Path, content: bytes | None) -> None:
-        """Replace a file that only the operator sees. None removes it."""
+        """Replace a file that only the program sees. None removes it."""
         target = self.directory(path.parent) / path.name
         if content is None:
             target.unlink(missing_ok=True)
@@ -84,12 +90,13 @@ class Root:
 
 
 class Sandbox:
-    """The parent's side of the helper. Without a ``root`` the operator shares the machine's files and network.
+    """The parent's side of the helper. Without a ``root`` the program shares the machine's files and network.
 
     Raises IsolationUnavailable. The methods block, but only the constructor for longer than a moment.
     """
 
     def __init__(self, environment: Mapping[str, str], root: Root | None = None, *, own_network: bool = False) -> None:
+        self._lock = threading.Lock()
         self._channel, helper_end = socket.socketpair()
         command = [sys.executable, "-P", "-m", __name__, str(helper_end.fileno())]
         command += [str(root.folder)] if root else []
@@ -106,35 +113,52 @@ class Sandbox:
             self.close()
             raise IsolationUnavailable(problem)
 
+    def enter(
+        self, namespaces: Mapping[str, str], node: str, config: InCluster, inherited: dict[str, str]
+    ) -> dict[str, str]:
+        """Give the program a node's network and the cluster's configuration, and return its environment."""
+        reply = self._request("enter", namespaces, node, asdict(config), inherited)[0]
+        if isinstance(reply, str):
+            raise ClusterError(reply)
+        return dict(reply)
+
     def socket(self) -> socket.socket:
-        """Return a new TCP socket in the operator's network."""
+        """Return a new TCP socket in the program's network."""
         return socket.socket(fileno=self._request("socket")[1][0])
 
     def start(self, command: Sequence[str], environment: Mapping[str, str], output: Path) -> int:
-        """Start the operator in a process group of its own, appending its output to a file. Return its pid."""
+        """Start the program in a process group of its own, appending its output to a file. Return its pid."""
         reply = self._request("start", list(command), dict(environment), str(output))[0]
         if isinstance(reply, str):
-            raise CheckError(f"cannot start {command[0]}: {reply}")
+            raise ClusterError(f"cannot start {command[0]}: {reply}")
         return int(reply)
 
-    def kill(self) -> int | None:
-        """Kill the operator's process group, and return the operator's exit code; None if there is no operator."""
-        return self._request("kill")[0]
+    def poll(self) -> int | None:
+        """Return the program's exit code; None while it runs."""
+        return self._request("poll")[0]
+
+    def kill(self, grace_period: float = 0.0) -> int | None:
+        """Kill the program's process group, and return the program's exit code; None if there is no program.
+
+        With a ``grace_period``, the group gets SIGTERM first, and the program has that many seconds to end.
+        """
+        return self._request("kill", grace_period)[0]
 
     def close(self) -> None:
         self._channel.close()
         self._helper.wait()
 
     def _request(self, *request: object) -> tuple[Any, list[int]]:
-        with contextlib.suppress(ConnectionError):
+        with self._lock, contextlib.suppress(ConnectionError):
             self._channel.sendall(_encode(request))
-            # An answer is short and sent at once, so it arrives whole.
             reply, descriptors, _, _ = socket.recv_fds(self._channel, _MAX_MESSAGE, 1)
             for descriptor in descriptors:
                 os.set_inheritable(descriptor, False)
+            while reply and not reply.endswith(b"\n") and (rest := self._channel.recv(_MAX_MESSAGE)):
+                reply += rest
             if reply:
                 return json.loads(reply), descriptors
-        raise CheckError("the helper process that runs the operator has ended")
+        raise ClusterError("the helper process that runs the program has ended")
 
 
 def _encode(message: object) -> bytes:
@@ -146,18 +170,9 @@ def _encode(message: object) -> bytes:
 
 
 def _isolate(root: str, own_network: bool) -> None:
-    """Move this process into new namespaces and into ``root``. Without privileges, that takes a user namespace."""
+    """Move this process into new namespaces and into ``root``."""
     folder = os.getcwd()
-    user = os.geteuid()
-    group = os.getegid()
-    spaces = syscalls.CLONE_NEWNS | (syscalls.CLONE_NEWNET if own_network else 0)
-    try:
-        syscalls.unshare(spaces)
-    except OSError:
-        syscalls.unshare(spaces | syscalls.CLONE_NEWUSER)
-        for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
-            Path("/proc/self", name).write_text(text)
-    syscalls.make_rslave("/")  # the next mount must never show outside
+    mountns.isolate(own_network=own_network)
     syscalls.mount("/", f"{root}/{_MACHINE}", flags=syscalls.MS_BIND | syscalls.MS_REC)
     if own_network:
         with Rtnetlink() as netlink:
@@ -169,10 +184,20 @@ def _isolate(root: str, own_network: bool) -> None:
 
 
 class _Helper:
-    """The helper's side: starts and kills the operator, and creates sockets, as the parent requests."""
+    """The helper's side: starts and kills the program, and creates sockets, as the parent requests."""
 
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
+
+    def enter(
+        self, namespaces: dict[str, str], node: str, config: dict[str, Any], inherited: dict[str, str]
+    ) -> dict[str, str] | str:
+        from minik8s.cluster.host import nsenter  # noqa: PLC0415
+
+        try:
+            return nsenter.enter(namespaces, node, InCluster(**config), inherited)
+        except ClusterError as error:
+            return str(error)
 
     def start(self, command: list[str], environment: dict[str, str], output: str) -> int | str:
         try:
@@ -184,14 +209,17 @@ class _Helper:
             return str(error.strerror).lower()
         return self._process.pid
 
-    def kill(self) -> int | None:
+    def poll(self) -> int | None:
+        return self._process.poll() if self._process else None
+
+    def kill(self, grace_period: float = 0.0) -> int | None:
         if self._process is None:
             return None
-        try:
-            os.killpg(self._process.pid, signal.SIGKILL)
-        except ProcessLookupError, PermissionError:  # macOS refuses to signal a group of zombies
-            if self._process.poll() is None:
-                raise
+        if grace_period:
+            _signal_group(self._process, signal.SIGTERM)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self._process.wait(grace_period)
+        _signal_group(self._process, signal.SIGKILL)
         code = self._process.wait()
         self._process = None
         return code
@@ -207,8 +235,16 @@ class _Helper:
                 channel.sendall(_encode(reply))
 
 
+def _signal_group(process: subprocess.Popen[bytes], number: int) -> None:
+    try:
+        os.killpg(process.pid, number)
+    except ProcessLookupError, PermissionError:  # macOS refuses to signal a group of zombies
+        if process.poll() is None:
+            raise
+
+
 def main(descriptor: str, root: str = "", network: str = "") -> None:
-    """Run the helper: enter the namespaces, serve the parent until it goes, and then kill the operator."""
+    """Run the helper: enter the namespaces, serve the parent until it goes, and then kill the program."""
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: sys.exit(1))
     problem = ""

@@ -1,0 +1,92 @@
+"""Runs a local program as if it were in the cluster: ``mk8s node shell``, and the programs of the pytest plugin."""
+
+import asyncio
+import base64
+import json
+import re
+from dataclasses import replace
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host.incluster import InCluster
+from minik8s.cluster.providers.interface import Provider
+from minik8s.cluster.state.environment import refusing_kubeconfig
+from minik8s.kubeclient import ApiError, Client, Config
+from minik8s.kubeclient.config.kubeconfigfile import ConfigError
+
+#: No kubelet renews the token, so it lasts as long as upstream's extended ones do.
+_TOKEN_SECONDS = 365 * 24 * 3600
+_NO_CREDENTIALS = "a worker has no administrator's credentials: use a machine of the control plane"
+
+
+def enter(provider: Provider, node: str, command: list[str], account: str = "") -> int:
+    """Run a command or a shell on a node, as :meth:`Nodes.enter` does. ``account`` is ``NAMESPACE/NAME``."""
+    require_node(provider, node)
+    try:
+        config = asyncio.run(configuration(provider, node, account))
+    except ConfigError as error:
+        raise ClusterError(f"{error}; to write the cluster's kubeconfigs again: {provider.start_command}") from None
+    return provider.nodes.enter(node, command, config)
+
+
+def require_node(provider: Provider, node: str) -> None:
+    """Raise ClusterError unless the cluster runs, and has this node on this machine."""
+    name = provider.home.name
+    if node not in provider.spec.node_names:
+        known = ", ".join(provider.spec.node_names) or "none at all"
+        raise ClusterError(f"cluster {name} has no node {node} on this machine, but {known}")
+    if not provider.is_running():
+        raise ClusterError(f"cluster {name} does not run: {provider.start_command}")
+
+
+async def configuration(provider: Provider, node: str, account: str, namespace: str = "default") -> InCluster:
+    """Return the configuration of a program on a node, or without one on this machine. Raises ClusterError.
+
+    The program is the service ``account``, or else the administrator in ``namespace``. The latter needs no API call,
+    because a broken cluster is repaired from a node's shell.
+    """
+    if not provider.spec.role.runs_control_plane:
+        if account:
+            raise ClusterError(_NO_CREDENTIALS)
+        return replace(provider.nodes.network(node), kubeconfig=refusing_kubeconfig(_NO_CREDENTIALS).decode())
+    admin = Config.from_kubeconfig(str(provider.kubeconfig))
+    network = provider.nodes.network(node) if node else InCluster(admin.server)
+    user = {"client-certificate-data": _encoded(admin.cert), "client-key-data": _encoded(admin.key)}
+    files = {}
+    if account:
+        if not re.fullmatch(r"[a-z0-9][-a-z0-9]*/[a-z0-9][-.a-z0-9]*", account):
+            raise ClusterError(f"{account!r} names no service account: write NAMESPACE/NAME, such as shop/operator")
+        namespace, name = account.split("/")
+        user = {"token": await _token(admin, namespace, name)}
+        files = {"token": user["token"], "ca.crt": admin.ca.decode(), "namespace": namespace}
+    context = f"mk8s-{provider.home.name}"
+    cluster = {"server": network.server, "certificate-authority-data": _encoded(admin.ca)}
+    kubeconfig = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "current-context": context,
+        "clusters": [{"name": context, "cluster": cluster}],
+        "users": [{"name": context, "user": user}],
+        "contexts": [{"name": context, "context": {"cluster": context, "user": context, "namespace": namespace}}],
+    }
+    config = replace(network, namespace=namespace, kubeconfig=json.dumps(kubeconfig), account=files)
+    return replace(config, machine_kubeconfig=str(provider.user_kubeconfig))
+
+
+async def _token(admin: Config, namespace: str, name: str) -> str:
+    # It blocks, and so starts no thread: a process with several cannot enter a user namespace.
+    async with Client(admin, blocking=True) as client:
+        accounts = client.resource("v1", "serviceaccounts")
+        request = {"spec": {"expirationSeconds": _TOKEN_SECONDS}}
+        try:
+            issued = await accounts.create(request, namespace, name=name, subresource="token")
+        except ApiError as error:
+            if not error.not_found:
+                raise
+            raise ClusterError(
+                f"there is no service account {name} in the namespace {namespace}: apply the manifests that define it"
+            ) from None
+    return str(issued["status"]["token"])
+
+
+def _encoded(data: bytes) -> str:
+    return base64.b64encode(data).decode()
