@@ -1,4 +1,4 @@
-"""A plain user's machine with examples/shop, and a registry on loopback that has a stand-in for ``python:3.14-slim``.
+"""A plain user's machine with an example, and a registry on loopback that has a stand-in for ``python:3.14-slim``.
 
 The stand-in is this machine's Python. Its pip installs from wheels that are repacked from this environment.
 """
@@ -106,10 +106,10 @@ async def _serve(wheels, size):
 class Project:
     """The user ``nobody`` in a copy of the example. ``builder`` is the only builder on the PATH."""
 
-    def __init__(self, home, holder, builder, engine):
+    def __init__(self, home, holder, builder, engine, example):
         self.home = home
-        self.folder = home / "shop"
-        shutil.copytree(ROOT / "examples/shop", self.folder, ignore=shutil.ignore_patterns("__pycache__"))
+        self.folder = home / example
+        shutil.copytree(ROOT / "examples" / example, self.folder, ignore=shutil.ignore_patterns("__pycache__"))
         (self.folder / "Dockerfile").write_text(localized((self.folder / "Dockerfile").read_text()))
         variables = {"HOME": home, "USER": "nobody", "PATH": home / "bin", "XDG_RUNTIME_DIR": home / "run"}
         variables |= {"PIP_NO_INDEX": 1, "PIP_FIND_LINKS": home / "wheels", "PIP_CONFIG_FILE": os.devnull}
@@ -158,7 +158,7 @@ class Project:
 
 
 @contextlib.contextmanager
-def project(builder, *, base_size=0):
+def project(builder, *, base_size=0, example="shop"):
     """Yield a :class:`Project` with a running cluster, in a network namespace without a route out."""
     with contextlib.ExitStack() as stack:
         engine = None
@@ -176,7 +176,7 @@ def project(builder, *, base_size=0):
         environment = {**os.environ, "BASE": sys.base_prefix, "CODE": str(ROOT)}
         holder = stack.enter_context(subprocess.Popen([*network, *machine, *registry], env=environment, **options))
         assert holder.stdout.readline()
-        made = Project(home, holder.pid, builder, engine)
+        made = Project(home, holder.pid, builder, engine, example)
         if builder == "podman":
             stack.callback(made.run, "podman system migrate")  # ends its pause process
         stack.callback(made.run, "mk8s down --purge")
