@@ -218,8 +218,6 @@ def test_annotations_that_stand_for_fields_are_checked_like_fields(text: str) ->
         (canonical_time, "2024-01-01T00:00:00." + "1" * 1000 + "Z"),
         (quantity.canonical, "1" + " " * 1000),
         (element.canonical, "f:" + "x" * 1000),
-        (element.string_text, "x" * 1000),
-        (element.order, "f:" + "y" * 1000),
         (manager_from_agent, "x" * 1000),
     ],
 )

@@ -5,6 +5,7 @@ member and ``i:3`` an index. Field sets store steps in this form (see ``fieldset
 sorted keys, compact JSON, Go's escapes. ``canonical`` normalizes client input.
 """
 
+import re
 from typing import Any
 
 import orjson
@@ -18,6 +19,8 @@ _MAX_INT64_DIGITS = 19
 #: From this magnitude on, Go writes a float with an exponent.
 _EXPONENT_THRESHOLD = 1e21
 _GO_ESCAPES = (("<", "\\u003c"), (">", "\\u003e"), ("&", "\\u0026"), ("\u2028", "\\u2028"), ("\u2029", "\\u2029"))
+_GO_ESCAPED = re.compile("[<>&\u2028\u2029]")
+_is_plain = re.compile(r"[A-Za-z0-9_./:-]*").fullmatch
 
 
 class ElementError(ValueError):
@@ -30,17 +33,15 @@ def json_text(value: Any) -> str:
     if isinstance(value, float) and value.is_integer() and abs(value) < _EXPONENT_THRESHOLD:
         value = int(value)
     text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()
-    if not text.isalnum():
+    if _GO_ESCAPED.search(text):
         for character, escape in _GO_ESCAPES:
-            if character in text:
-                text = text.replace(character, escape)
+            text = text.replace(character, escape)
     return text
 
 
-@string_cache(4096)
 def string_text(value: str) -> str:
-    """Encode a string as Go-style JSON, with a cache."""
-    return json_text(value)
+    """Encode a string as ``json_text`` does, but sooner if it needs no escapes."""
+    return f'"{value}"' if _is_plain(value) else json_text(value)
 
 
 def field(name: str) -> str:
@@ -108,16 +109,18 @@ def _parse_index(text: str) -> int:
     return int(text)
 
 
-@string_cache(4096)
 def order(step: str) -> tuple[Any, ...]:
     """Return the sort key of a path element, in upstream's order: fields by name, then keys, values and indexes."""
     rest = step[2:]
     if step[0] == "f":
         return (0, rest)
     if step[0] == "k":
-        return (1, tuple((name, _value_order(value)) for name, value in orjson.loads(rest).items()))
+        key: tuple[Any, ...] = (1,)  # flat, because nested tuples are slow to compare
+        for name, value in orjson.loads(rest).items():
+            key += (name, 1, value) if type(value) is str else (name, *_value_order(value))
+        return key
     if step[0] == "v":
-        return (2, _value_order(orjson.loads(rest)))
+        return (2, *_value_order(orjson.loads(rest)))
     return (3, int(rest)) if step[0] == "i" else (-1,)
 
 
@@ -133,7 +136,7 @@ def _value_order(value: Any) -> tuple[Any, ...]:
         return (3, tuple(map(_value_order, value)))
     if isinstance(value, dict):
         return (4, tuple((k, _value_order(value[k])) for k in sorted(value)))
-    return (5,)
+    return (5, 0)
 
 
 def render(step: str) -> str:

@@ -40,7 +40,7 @@ def check(obj: dict[str, Any], schema: Schema | None, *, duplicates: bool = Fals
 
 #: The maximum length of the error text, in characters. The first error is never cut.
 _MAX_ERROR_LENGTH = 1 << 20
-#: A path as a linked list (parent, step). It is formatted only on error, because long names can have many children.
+#: A path as a linked list (parent, path element). It is formatted only on error: long names can have many children.
 _Path = tuple[Any, str] | None
 
 
@@ -48,7 +48,7 @@ def _format_path(path: _Path) -> str:
     steps = []
     while path is not None:
         path, step = path
-        steps.append(step)
+        steps.append(element.render(step))
     return "".join(reversed(steps))
 
 
@@ -93,9 +93,9 @@ def _map_errors(value: dict[str, Any], schema: Schema, path: _Path, duplicates: 
         field = schema.fields.get(name)
         child_schema = field.schema if field else schema.element
         if child_schema is not None:
-            yield from _errors(value[name], child_schema, (path, f".{name}"), duplicates)
+            yield from _errors(value[name], child_schema, (path, f"f:{name}"), duplicates)
         elif schema.fields and name not in schema.off:
-            yield (path, f".{name}"), "field not declared in schema"
+            yield (path, f"f:{name}"), "field not declared in schema"
             return
 
 
@@ -103,19 +103,18 @@ def _list_errors(value: list[Any], schema: Schema, path: _Path, duplicates: bool
     shape = list_shape(schema) if schema.list_type in ("map", "set") else DEDUCED
     seen: set[str] = set()
     for index, item in enumerate(value):
-        location = f"[{index}]"
+        step = f"i:{index}"
         if shape.kind in (KEYED, SET):
             try:
                 step = shape.identify(item)
             except ElementError as error:
                 yield path, f"element {index}: {error}"
                 return
-            location = element.render(step)
             if step in seen and not duplicates:
-                yield path, f"duplicate entries for key {location}"
+                yield path, f"duplicate entries for key {element.render(step)}"
             seen.add(step)
         if schema.element is not None:
-            yield from _errors(item, schema.element, (path, location), duplicates)
+            yield from _errors(item, schema.element, (path, step), duplicates)
 
 
 def go_value(value: Any) -> str:

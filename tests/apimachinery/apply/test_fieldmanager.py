@@ -23,6 +23,7 @@ from tests.apimachinery.apply.deployments import (
     times,
     with_containers,
 )
+from tests.security.growth import steps_of
 
 _REPLICAS = {"f:spec": {"f:replicas": {}}}
 _SILENT = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}}
@@ -510,3 +511,15 @@ def test_managed_fields_over_a_pods_life_cycle() -> None:
     later = kubelet.update(running, {**running, "status": {**status, "phase": "Failed"}}, "kubelet", now=T[3])
     assert owners(later) == owners(running)
     assert times(later) == {"kube-controller-manager": T[1], "kubelet": T[3]}
+
+
+def test_apply_of_a_reordered_list_takes_as_many_steps_for_each_item_at_any_size() -> None:
+    def steps_an_item(count: int) -> float:
+        def config(numbers: range) -> Object:
+            return with_containers({"name": "c", "env": [{"name": f"E{number}"} for number in numbers]})
+
+        live = MANAGER.apply(None, config(range(count)), "a")
+        reordered = config(range(count)[::-1])
+        return steps_of(lambda: MANAGER.apply(live, reordered, "a")).total() / count
+
+    assert steps_an_item(4200) <= steps_an_item(420), "the larger list has more items than a cache of strings"
