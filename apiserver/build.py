@@ -68,6 +68,7 @@ def build_context(options: Options) -> Context:
         admission=Chain([]),
         kubelets=Kubelets(options),
     )
+    cacher.outbox.has_writers = lambda: context.metrics.inflight["mutating"] > 0
     for resource in stored:
         converter = CONVERSIONS.get(resource)
         context.endpoints[resource] = Endpoint(resource, STRATEGIES[resource], cacher, store, converter)

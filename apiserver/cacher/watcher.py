@@ -24,6 +24,8 @@ _SLICE_SECONDS = 0.002
 _MANY_WATCHERS = 32
 _GAP_A_WATCHER = 0.00008
 _LONGEST_GAP = 0.01
+#: The turns of the event loop in which a request gets from its socket to its handler, or from the store to its response.
+_TURNS_OF_A_REQUEST = 3
 #: The objects or changes from a watch's backlog that one write looks at, and the time that it may take.
 _BACKLOG_STEP = 100
 _BACKLOG_SECONDS = 0.01
@@ -58,11 +60,14 @@ class Outbox:
     """Schedules the socket writes of all watchers, so that each sends its accumulated events in one write.
 
     A write costs the same for one event as for ten, and writing to hundreds of watchers takes longer than the gap
-    between changes. So a round of writes to many watchers is followed by a gap of a few milliseconds, in which events
-    accumulate. A long round is written in short time slices, between which other tasks run.
+    between changes. So if more changes are on their way, a round of writes to many watchers is followed by a gap of a
+    few milliseconds, in which events accumulate. A long round is written in short time slices, between which other
+    tasks run.
     """
 
     def __init__(self) -> None:
+        self.has_writers: Callable[[], bool] = lambda: False
+        """Returns whether this server is handling a request that writes."""
         self._dirty: deque[Watcher] = deque()
         self._planned = False
         self.stamp: Callable[[bytes, int], bytes] | None = None
@@ -70,6 +75,7 @@ class Outbox:
         self._clock = current_world().monotonic
         self._round_size = 0  # the watchers that were waiting when the current round began
         self._round_left = 0
+        self._turns_to_yield = 0
         self._gap_until = 0.0
 
     def add(self, watcher: Watcher) -> None:
@@ -89,19 +95,40 @@ class Outbox:
 
     def _slice(self) -> None:
         began = self._clock()
-        dirty = self._dirty
-        while dirty and self._clock() - began < _SLICE_SECONDS:
+        while self._dirty and not self._turns_to_yield and self._clock() - began < _SLICE_SECONDS:
             if not self._round_left:
-                self._round_size = len(dirty)
-                self._round_left = len(dirty)
-            self._round_left -= 1
-            dirty.popleft().flush()
-            if not self._round_left and self._round_size >= _MANY_WATCHERS:
-                self._gap_until = self._clock() + min(self._round_size * _GAP_A_WATCHER, _LONGEST_GAP)
+                self._round_size = len(self._dirty)
+                self._round_left = self._round_size
+                self._yield_in_a_long_round()  # so that the writer gets its response, and can go on
+            elif self._round_left > 1:
+                self._flush_next()
+                if self._round_left == 1:
+                    self._yield_in_a_long_round()  # so that requests that have come meanwhile begin
+            elif self._end_round():
                 break
+        self._turns_to_yield = max(self._turns_to_yield - 1, 0)
         self._planned = bool(self._dirty)
         if self._planned:
             self._plan()
+
+    def _yield_in_a_long_round(self) -> None:
+        if self._round_size >= _MANY_WATCHERS:
+            self._turns_to_yield = _TURNS_OF_A_REQUEST
+
+    def _flush_next(self) -> None:
+        self._round_left -= 1
+        self._dirty.popleft().flush()
+
+    def _end_round(self) -> bool:
+        """Write to the round's last watcher, and return whether a gap follows.
+
+        That is decided before the write, so a client that waits for every event before its next change gets no gap.
+        """
+        needs_gap = self._round_size >= _MANY_WATCHERS and (len(self._dirty) > 1 or self.has_writers())
+        self._flush_next()
+        if needs_gap:
+            self._gap_until = self._clock() + min(self._round_size * _GAP_A_WATCHER, _LONGEST_GAP)
+        return needs_gap
 
 
 class Watcher:

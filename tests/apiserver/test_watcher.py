@@ -30,9 +30,10 @@ class Form:
         return b"%d" % revision
 
 
-def watchers(count: int, written: Written, seconds: float = 0.0) -> list[Watcher]:
+def watchers(count: int, written: Written, seconds: float = 0.0, has_writers=lambda: False) -> list[Watcher]:
     """Return watchers that share one outbox, each taking ``seconds`` per write."""
     outbox = Outbox()
+    outbox.has_writers = has_writers
 
     def pusher(number: int) -> Callable[[bytes], bool]:
         def push(data: bytes) -> bool:
@@ -83,12 +84,17 @@ async def test_a_long_flush_yields_to_the_loop_and_includes_new_events() -> None
     )
 
 
-@pytest.mark.parametrize(("count", "gap"), [(5, 0), (100, 0.008), (1000, 0.01)])
-def test_only_a_round_of_writes_to_many_watchers_is_followed_by_a_gap(count, gap, monkeypatch) -> None:
+@pytest.mark.parametrize(
+    ("count", "writer_after", "gap"),
+    [(5, 0, 0), (100, 0, 0.008), (1000, 0, 0.01), (100, 99, 0.008), (100, 100, 0), (1000, 1000, 0)],
+)
+def test_a_gap_follows_only_a_round_to_many_watchers_during_which_somebody_writes(
+    count, writer_after, gap, monkeypatch
+) -> None:
     loop = VirtualTimeLoop(lambda owner, message, error: pytest.fail(message))
     written = []
     monkeypatch.setattr(module, "current_world", lambda: SimpleNamespace(monotonic=loop.time))
-    made = watchers(count, written)
+    made = watchers(count, written, has_writers=lambda: len(written) >= writer_after)
 
     async def delay_of(data):
         began = loop.now
@@ -101,6 +107,26 @@ def test_only_a_round_of_writes_to_many_watchers_is_followed_by_a_gap(count, gap
 
     delays = [loop.run(delay_of(data), Context()) for data in (b"a", b"b")]
     assert delays == pytest.approx([0, gap], abs=0.0003)
+
+
+def test_a_gap_follows_a_round_during_which_another_servers_change_arrives(monkeypatch) -> None:
+    loop = VirtualTimeLoop(lambda owner, message, error: pytest.fail(message))
+    written = []
+    monkeypatch.setattr(module, "current_world", lambda: SimpleNamespace(monotonic=loop.time))
+    made = watchers(100, written)
+
+    async def delay_of_the_second_round():
+        for data in (b"a", b"b"):
+            for one in made:
+                one.put(data)
+            while not written:
+                await asyncio.sleep(0)
+        began = loop.now
+        while written[-1] != (98, b"b"):
+            await asyncio.sleep(0.0001)
+        return loop.now - began
+
+    assert loop.run(delay_of_the_second_round(), Context()) == pytest.approx(0.008, abs=0.0003)
 
 
 async def test_a_watcher_that_does_not_read_is_closed_when_its_buffer_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
