@@ -10,7 +10,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Collection
 from functools import partial
-from typing import Any, cast
+from typing import Any
 
 from minik8s.apimachinery import meta, resources
 from minik8s.apimachinery.errors import StatusError
@@ -134,7 +134,6 @@ class _ServingInfo:
     def __init__(self, kind: Kind, cache: ResourceCache, store: Store) -> None:
         self.kind = kind
         self.create_gate = CreateGate(store, kind.stored_row)
-        self.store = cast(Store, self.create_gate)
         self.cache = cache
         self.rows: list[Resource] = []
         self.converted: dict[str, ConvertedCacher] = {}
@@ -305,7 +304,7 @@ class CustomKinds:
 
     def _endpoint(self, row: Resource, version: Version, strategy: CustomStrategy, served: _ServingInfo) -> Endpoint:
         cacher: EndpointCacher = self._context.cacher
-        store: EndpointStore = served.store
+        store: EndpointStore = served.create_gate
         stored = served.cache.codec
         if isinstance(stored, RawCodec):
             return self._converting_endpoint(row, version, strategy, served, stored)
@@ -340,7 +339,7 @@ class CustomKinds:
             cacher = ConvertedCacher(self._context.cacher, served.cache, row, fields, convert, _as_is)
             served.converted[version.name] = cacher
         storage = served.kind.storage.api_version
-        store = ConvertingStore(served.store, cacher.target.codec, raw, storage, convert, _as_is)
+        store = ConvertingStore(served.create_gate, cacher.target.codec, raw, storage, convert, _as_is)
         endpoint = Endpoint(row, strategy, cacher, store)
         endpoint.convert = store.in_own_version
         endpoint.read_back = store.read_back

@@ -24,7 +24,8 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.cacher import Cacher, Change, Entry, ResourceCache, Watcher
 from minik8s.apiserver.cacher.backfill import Backfill
 from minik8s.apiserver.extensions.codec import load
-from minik8s.apiserver.storage import Codec, KeyValue, Page, RevisionConflict, Store
+from minik8s.apiserver.storage import Codec, KeyValue, Page, RevisionConflict
+from minik8s.apiserver.storage.interface import EndpointStore
 
 log = logging.getLogger(__name__)
 Convert = Callable[[list[Object], str], Awaitable[list[Object]]]
@@ -266,13 +267,12 @@ class ConvertedCacher(Cacher):
         return [self._read(obj) for obj in await self._convert(objects, self._api_version)]
 
 
-class ConvertingStore(Store):
-    """A ``Store`` that converts objects between the storage version and the version of ``codec`` on every read and
-    write.
-    """
+class ConvertingStore:
+    """Wraps a store, and converts objects between the storage version and that of ``codec`` on each read and write."""
 
-    def __init__(self, store: Store, codec: Codec, raw: RawCodec, stored: str, convert: Convert, read: Read) -> None:
-        self.client = store.client
+    def __init__(
+        self, store: EndpointStore, codec: Codec, raw: RawCodec, stored: str, convert: Convert, read: Read
+    ) -> None:
         self.prefix = store.prefix
         self._store = store
         self._codec = codec
@@ -306,9 +306,6 @@ class ConvertingStore(Store):
 
     def is_stale(self, key: str) -> bool:
         return self._store.is_stale(key)
-
-    async def version(self, key: str) -> str:
-        return await self._store.version(key)
 
     async def holds(self, key: str, value: bytes) -> bool:
         return await self._store.holds(key, await self._to_store(value))
