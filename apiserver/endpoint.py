@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 import orjson
 
 from minik8s.apimachinery import errors
-from minik8s.apimachinery.apply import FieldManager
+from minik8s.apimachinery.apply import FieldManager, FieldSet
 from minik8s.apimachinery.apply.fieldmanager import Converter as OwnerConversion
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
@@ -107,24 +107,28 @@ class Endpoint:
             )
         return self._fields[subresource]
 
-    def with_managed_fields(self, live: Object | None, new: Object, manager: str, subresource: str = "") -> Object:
+    def with_managed_fields(
+        self, live: Object | None, new: Object, manager: str, subresource: str = "", taken: FieldSet | None = None
+    ) -> Object:
         """Return ``new`` with ``managedFields`` updated for a write by ``manager``. Both objects are in the storage
-        version.
+        version. The fields in ``taken`` count as changed.
         """
         fields = self.fields(subresource)
         if self.converter is None:
-            return fields.update(live, new, manager)
+            return fields.update(live, new, manager, taken=taken)
         served = None if live is None else self.to_served(live)
-        owners = fields.update(served, self.to_served(new), manager)["metadata"].get("managedFields")
+        owners = fields.update(served, self.to_served(new), manager, taken=taken)["metadata"].get("managedFields")
         metadata = {k: v for k, v in new["metadata"].items() if k != "managedFields"}
         if owners:
             metadata["managedFields"] = owners
         return {**new, "metadata": metadata}
 
-    def update_fields(self, live: Object | None, new: Object, manager: str, subresource: str = "") -> Awaitable[Object]:
+    def update_fields(
+        self, live: Object | None, new: Object, manager: str, subresource: str = "", taken: FieldSet | None = None
+    ) -> Awaitable[Object]:
         """Like ``with_managed_fields``, but in time slices, and also for a kind with a conversion webhook."""
         if self.convert is None:
-            return sliced(self.with_managed_fields, live, new, manager, subresource)
+            return sliced(self.with_managed_fields, live, new, manager, subresource, taken)
         return self.run_field_operation(lambda fields: fields.update(live, new, manager), self.fields(subresource))
 
     def encode(self, obj: Object) -> bytes:

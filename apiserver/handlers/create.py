@@ -3,9 +3,9 @@
 from typing import Any
 
 from minik8s.apimachinery import errors
+from minik8s.apimachinery.apply import FieldSet
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.schema import parse_json, parse_yaml
 from minik8s.apiserver.admission.chain import Attributes, Chain
 from minik8s.apiserver.encoding.gojson import escape_like_go
 from minik8s.apiserver.encoding.negotiation import negotiate, require_acceptable
@@ -55,7 +55,8 @@ async def create_object(
     await sliced(strategy.default, obj)
     dedup_owner_references(request, obj)
     if not applied:
-        obj = await endpoint.update_fields(await _before_creation(request, endpoint, obj), obj, options.manager)
+        taken = await _empty_lists_taken(request, endpoint, obj)
+        obj = await endpoint.update_fields(None, obj, options.manager, taken=taken)
     sent_name = obj["metadata"].get("name") or ""
     namespace = sent_name if endpoint.resource.storage_prefix == "namespaces" else info.namespace
     attributes = Attributes(
@@ -102,18 +103,12 @@ async def create_object(
     raise errors.generate_name_conflict(endpoint.resource, metadata["name"])
 
 
-async def _before_creation(request: Request, endpoint: Endpoint, obj: Object) -> Object | None:
-    """Return what the field manager compares a new object with, or None for the kind's empty object.
-
-    Decoding gives a Role ``rules: []`` whether it was sent or not. As upstream, the creator owns it only if it was.
-    """
-    zero = endpoint.fields().zero
-    empty = [name for name in zero if zero[name] == [] == obj.get(name)]
-    media = decode.media_type(request)
-    if not empty or media == decode.PROTOBUF:
-        return None
-    sent, _ = await sliced(parse_yaml if media == decode.YAML else parse_json, await request.body())
-    return zero | {name: None for name in empty if sent.get(name) == []}
+async def _empty_lists_taken(request: Request, endpoint: Endpoint, obj: Object) -> FieldSet:
+    """Return the empty lists that the creator owns. Decoding gives a Role ``rules: []`` whether it was sent or not."""
+    fields = endpoint.fields()
+    if any(fields.zero[name] == [] == obj.get(name) for name in fields.zero):
+        return await decode.lists_taken(request, fields, obj)
+    return {}
 
 
 async def prune_computed(attributes: Attributes, *, applied: bool) -> None:

@@ -2,11 +2,15 @@
 
 from typing import NamedTuple
 
+import orjson
+
 from minik8s.apimachinery import errors
+from minik8s.apimachinery.apply import FieldManager, FieldSet
+from minik8s.apimachinery.apply.unstorable import unstorable_lists
 from minik8s.apimachinery.errors import FieldError, StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apimachinery.schema import Decoded, decode_object, read_object, strict_error
+from minik8s.apimachinery.schema import Decoded, decode_object, parse_yaml, read_object, strict_error
 from minik8s.apimachinery.stringcache import string_cache
 from minik8s.apiserver.handlers.queryoptions import WriteOptions
 from minik8s.apiserver.protobuf import MalformedBody, decode_body
@@ -36,6 +40,25 @@ async def read(request: Request, resource: Resource, validation: str, *, kind: K
         decoded = await sliced(read_object, body, resource, yaml=media == YAML, kind=kind)
     apply_field_validation(request, decoded, resource, validation)
     return decoded.obj
+
+
+async def lists_taken(request: Request, fields: FieldManager, decoded: Object) -> FieldSet:
+    """Return the lists of a built-in object that the body takes over even if they are stored like that already."""
+    media = media_type(request)
+    if media == PROTOBUF:
+        return {}
+    body = await request.body()
+
+    def find() -> FieldSet:
+        sent = parse_yaml(body)[0] if media == YAML else orjson.loads(body)
+        if not isinstance(sent, dict):
+            return {}
+        is_echo = "uid" in decoded["metadata"]
+        if is_echo:  # the usual update, most of which was decoded as it was sent
+            sent = {name: value for name, value in sent.items() if value != decoded.get(name)}
+        return unstorable_lists(sent, fields.shape, is_echo=is_echo)
+
+    return await sliced(find)
 
 
 def from_protobuf(body: bytes) -> Object:

@@ -5,6 +5,9 @@ from typing import Any
 import orjson
 
 from minik8s.apimachinery import errors, patch
+from minik8s.apimachinery.apply import FieldSet
+from minik8s.apimachinery.apply.shape import Shape
+from minik8s.apimachinery.apply.unstorable import unstorable_lists
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch.strategic import go_map, patch_remainder
@@ -19,6 +22,8 @@ from minik8s.apimachinery.schema import (
     parse_json,
     schema_for,
 )
+from minik8s.apimachinery.schema import decode as decode_value
+from minik8s.apimachinery.schema.definitions import Field
 from minik8s.apiserver.admission.chain import Chain
 from minik8s.apiserver.encoding.negotiation import require_acceptable
 from minik8s.apiserver.endpoint import Endpoint, copy_of
@@ -32,6 +37,18 @@ from minik8s.apiserver.timeslice import sliced
 
 ACCEPTED = (patch.JSON_PATCH, patch.MERGE_PATCH, patch.STRATEGIC_MERGE_PATCH, patch.APPLY_PATCH)
 _ACCEPTED_FOR_CUSTOM = (patch.JSON_PATCH, patch.MERGE_PATCH, patch.APPLY_PATCH)
+
+
+def _operations_schema() -> Schema:
+    operation = Schema("object", "handlers.jsonPatchOp")
+    operation.fields = {name: Field(name, Schema("string", "string")) for name in ("op", "path", "from")}
+    operation.fields["value"] = Field("value", Schema("any"))
+    operations = Schema("list")
+    operations.element = operation
+    return operations
+
+
+_OPERATIONS = _operations_schema()
 
 
 async def patch_object(
@@ -58,14 +75,16 @@ async def patch_object(
     key = endpoint.key(info.namespace, info.name)
     warning_count = len(request.warnings)
     admission = UpdateAdmission(request, endpoint, chain, prepare, options)
+    is_built_in = endpoint.resource.definition is None
 
     async def modify(current: Object) -> Object:
         del request.warnings[warning_count:]  # from an attempt that lost a race
         patched = await sliced(parsed_patch.patched, request, endpoint.to_served(current), endpoint.resource)
+        taken = await sliced(parsed_patch.lists_taken, endpoint.fields().shape) if is_built_in else None
         new = endpoint.to_stored(patched)
         set_namespace(new, endpoint, info.namespace)
         check_name(new, info.name)
-        return await admission.admit(new, current)
+        return await admission.admit(new, current, taken)
 
     updated = await commit.update(
         endpoint, key, info.name, modify, validate=admission.validate, dry_run=options.dry_run, lease=lease
@@ -95,6 +114,7 @@ class Patch:
         self._schema = schema
         self._validation = validation
         self._strict = strict
+        self._undecoded: Any = None
 
     def patched(self, request: Request, current: Object, resource: Resource, kind: decode.Kind | None = None) -> Object:
         """Return a patched copy of ``current``. Raises 422 if the result cannot be decoded as the kind."""
@@ -107,6 +127,7 @@ class Patch:
                 current, document, "json: cannot unmarshal into Go value: the patched document is not an object"
             )
 
+        self._undecoded = document
         try:
             decoded = decode_typed(document, resource, kind=kind)
         except DecodeError as error:
@@ -124,6 +145,12 @@ class Patch:
             request.warnings += strict
         decoded.obj.setdefault("metadata", {})
         return decoded.obj
+
+    def lists_taken(self, shape: Shape) -> FieldSet:
+        """Return the lists of a built-in object that ``patched`` has taken over, whether it changed them or not."""
+        if self._media == patch.JSON_PATCH:
+            return unstorable_lists(self._undecoded, shape, is_echo=True)
+        return unstorable_lists(self._document, shape)
 
     def _apply(self, current: Object) -> Any:
         # Imported on demand: most servers see only one or two patch types.
@@ -164,7 +191,18 @@ async def read_patch(request: Request, schema: Schema, options: Options) -> Patc
         raise errors.bad_request(error_prefix + not_an_object(document, "map[string]interface {}"))
     prefix = "json patch " if media == patch.JSON_PATCH else ""
     strict = [f"{prefix}duplicate field {errors.quote(path)}" for path in duplicates]
+    if media == patch.JSON_PATCH and isinstance(document, list) and options.validation != "Ignore":
+        strict += await sliced(_unknown_members, document)
     return Patch(media, document, schema, options.validation, strict)
+
+
+def _unknown_members(operations: list[Any]) -> list[str]:
+    """Return the ``fieldValidation`` errors of a JSON patch's operations. Raise 400 for a member of the wrong type."""
+    try:
+        _, unknown = decode_value(_OPERATIONS, operations)
+    except DecodeError as error:
+        raise errors.bad_request(f"error decoding patch: {error}") from None
+    return [f"json patch unknown field {errors.quote(path)}" for path in unknown]
 
 
 def _status_error(error: patch.PatchError) -> StatusError:

@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery import errors
+from minik8s.apimachinery.apply import FieldSet
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Chain
 from minik8s.apiserver.encoding.negotiation import require_acceptable
@@ -60,6 +61,8 @@ async def update(
     sent: Object | None = first
     revision = resource_version_number(first["metadata"].get("resourceVersion") or "")
     admission = UpdateAdmission(request, endpoint, chain, prepare, options)
+    is_built_in = endpoint.resource.definition is None
+    taken = await decode.lists_taken(request, endpoint.fields(), first) if is_built_in else None
 
     async def modify(current: Object) -> Object:
         nonlocal sent
@@ -67,7 +70,7 @@ async def update(
         new = sent or await read()
         sent = None
         check_uid(endpoint, new, current)
-        return await admission.admit(new, current)
+        return await admission.admit(new, current, taken)
 
     try:
         updated = await commit.update(
@@ -95,8 +98,6 @@ class UpdateAdmission:
     ``applied`` means that server-side apply has computed the object, with its ``managedFields``.
     """
 
-    _attributes: Attributes
-
     def __init__(
         self,
         request: Request,
@@ -113,10 +114,11 @@ class UpdateAdmission:
         self._prepare = prepare or endpoint.strategy.before_update
         self._options = options
         self._applied = applied
+        self._attributes: Attributes | None = None
 
-    async def admit(self, new: Object, current: Object) -> Object:
+    async def admit(self, new: Object, current: Object, taken: FieldSet | None = None) -> Object:
         """Default an updated object, update its ``managedFields``, run mutating admission, and check the result's
-        resourceVersion and fields. Return that result.
+        resourceVersion and fields. Return that result. The fields in ``taken`` count as changed.
         """
         request = self._request
         endpoint = self._endpoint
@@ -125,9 +127,12 @@ class UpdateAdmission:
             endpoint.strategy.keep_stored_defaults(new, current)
         await sliced(endpoint.strategy.default, new)
         if not self._applied:
-            new = await endpoint.update_fields(current, new, self._options.manager, subresource)
-        self._attributes = update_attributes(request, endpoint, new, current, self._options)
-        await self._chain.admit(self._attributes)
+            new = await endpoint.update_fields(current, new, self._options.manager, subresource, taken)
+        attributes = update_attributes(request, endpoint, new, current, self._options)
+        if self._attributes is not None and self._attributes.old is current:  # it has lost only an address or a port
+            attributes.charged = self._attributes.charged
+        self._attributes = attributes
+        await self._chain.admit(attributes)
         dedup_owner_references(request, new, admitted=True)
         check_version(endpoint, new, current)
         await sliced(self._prepare, new, current)
@@ -138,6 +143,7 @@ class UpdateAdmission:
         request = self._request
         endpoint = self._endpoint
         subresource = request.info.subresource
+        assert self._attributes is not None, "admit comes first"
         current = self._attributes.old
         if not subresource:
             request.warnings += await sliced(endpoint.strategy.warnings, new, current)

@@ -34,10 +34,13 @@ _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
 class _DaemonSetFieldManager(FieldManager):
     """Upstream holds the template generation in a field, so a write without that annotation counts as writing 0."""
 
-    def update(self, live: Object | None, new: Object, manager: str, *, now: str | None = None) -> Object:
+    def update(
+        self, live: Object | None, new: Object, manager: str, *, taken: FieldSet | None = None, now: str | None = None
+    ) -> Object:
         metadata = new["metadata"]
         annotations = {_TEMPLATE_GENERATION: "0", **metadata.get("annotations", {})}
-        return super().update(live, {**new, "metadata": {**metadata, "annotations": annotations}}, manager, now=now)
+        new = {**new, "metadata": {**metadata, "annotations": annotations}}
+        return super().update(live, new, manager, taken=taken, now=now)
 
 
 def field_manager(

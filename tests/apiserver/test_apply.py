@@ -388,3 +388,22 @@ async def test_field_that_a_pods_subresource_discards_still_conflicts(
     container = {"name": created["spec"]["containers"][0]["name"], "image": "other"}
     config = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": {"containers": [container]}}
     await apply(api, f"{path}/a/{subresource}", config, code=409)
+
+
+@pytest.mark.parametrize("verb", ["merge", "strategic", "json", "put"])
+async def test_a_write_that_only_respells_an_atomic_list_makes_its_applier_conflict(api: Api, namespace: str, verb):
+    def limit_range(memory: str) -> Object:
+        spec = {"limits": [{"type": "Pod", "max": {"memory": memory}}]}
+        return {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "a"}, "spec": spec}
+
+    path = f"/api/v1/namespaces/{namespace}/limitranges/a"
+    stored = await apply(api, path, limit_range("1Gi"))
+    assert await api.call("PUT", path, stored) == stored
+    spec = limit_range("1024Mi")["spec"]
+    if verb == "put":
+        await api.call("PUT", path, stored | {"spec": spec})
+    else:
+        await api.patch(
+            path, [{"op": "add", "path": "/spec", "value": spec}] if verb == "json" else {"spec": spec}, verb
+        )
+    await apply(api, path, limit_range("2Gi"), code=409)

@@ -30,6 +30,7 @@ async def test_a_non_patch_media_type_returns_415(api: Api, web: str) -> None:
         ("json", [{"op": "remove", "path": "/spec/none"}], 422, REFUSED),
         ("json", [{"op": "test", "path": "/kind", "value": "Deployment"}] * 10_001, 413, "The allowed maximum operations"),
         ("json", b"[", 400, "error decoding patch: "),
+        ("json", [{"op": "remove", "path": 1}], 400, "error decoding patch: json: cannot unmarshal number into Go struct"),
         ("merge", b"[]", 400, "error decoding patch: "),
         ("merge", {"spec": {"replicas": "many"}}, 422, ' "" is invalid: patch: Invalid value: "{'),
         ("json", [{"op": "add", "path": "/spec/replicas", "value": "x"}], 422, "json: cannot unmarshal string into Go"),
@@ -70,6 +71,13 @@ async def test_unknown_fields_in_a_patch_follow_field_validation(api: Api, web: 
     answer = await api.http.request("PATCH", web, content=twice, headers=headers)
     assert answer.headers["warning"] == '299 - "duplicate field \\"spec.replicas\\""'
     assert answer.json()["spec"]["replicas"] == 4
+
+
+async def test_unknown_members_of_an_operation_follow_field_validation(api: Api, web: str) -> None:
+    misspelt = [{"op": "replace", "path": "/spec/replicas", "vaule": 4}]
+    status = await api.patch(web, misspelt, "json", 422, fieldValidation="Strict")
+    assert status["message"].endswith('strict decoding error: json patch unknown field "[0].vaule"')
+    await api.patch(web, misspelt, "json", fieldValidation="Ignore")
 
 
 async def test_an_update_with_another_uid_or_a_missing_required_version_is_rejected(api: Api, namespace: str) -> None:

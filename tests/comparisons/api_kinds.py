@@ -219,8 +219,6 @@ def _is_usable(plural: str, edit: Edit) -> bool:
     recorded = golden.read(golden.ANSWERS)
     answer = recorded.get((plural, f"create {text}")) or recorded.get(("every", f"create {text}"), "")
     listed = any((plural, f"{verb} {text}") in golden.read(golden.NOW) for verb in ("create", "update"))
-    # Upstream takes an empty list in an item of an atomic list for a change, though it stores none.
-    listed |= any(value == [] and "/0/" in path for path, value in edit.items())
     return answer.startswith("201") and not listed and not any(word in text for word in _SHARED_WORDS)
 
 

@@ -153,14 +153,11 @@ def variants() -> dict[str, Kind]:
 
 
 def has_taken_the_devices(step: Step, difference: Difference) -> bool:
-    """Return whether two responses differ only in who owns a ResourceSlice's devices, after one of two listed writes:
-    an update that omits them, or a write that spells a quantity in them otherwise than it is stored.
-    """
-    if step["kind"] != "resourceslices" or step["verb"] == "apply":
+    """Return whether two responses differ only in who owns a ResourceSlice's devices, after an update that omits them."""
+    if step["kind"] != "resourceslices" or step["verb"] != "update":
         return False
     devices = step.get("edit", {}).get("spec/devices")
-    is_omitted = step["verb"] == "update" and step.get("base") != "current" and devices is None
-    if not (is_omitted or devices == _RESPELLED_DEVICES):
+    if step.get("base") == "current" or devices is not None:
         return False
     writer = step.get("query", {}).get("fieldManager", "player")
     owned = re.compile(rf"(?m)^\w+/metadata/managedFields/{writer},Update,[^/]*/fieldsV1/f:spec/f:devices=")

@@ -19,6 +19,7 @@ from minik8s.apimachinery.apply.fieldset import FieldSet
 from minik8s.apimachinery.apply.managed import APPLY, UPDATE, Managed, ManagedFieldsError, Manager, Owned
 from minik8s.apimachinery.apply.merge import fields_of, merge, reconciled, remove, with_ancestors
 from minik8s.apimachinery.apply.shape import Shape, shape_of
+from minik8s.apimachinery.apply.unstorable import with_null_lists
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.apimachinery.schema import decode
 from minik8s.apimachinery.schema.definitions import Schema
@@ -38,7 +39,7 @@ _METADATA_ITSELF: FieldSet = {_METADATA: {}}
 
 
 class ConversionError(Exception):
-    """An object cannot be converted to a manager's API version. An apply then fails; an update clears all owners."""
+    """An object cannot be converted to a manager's API version. An apply then fails; an update changes no owner."""
 
 
 class FieldManager:
@@ -92,12 +93,14 @@ class FieldManager:
 
     # --- create, update, patch ------------------------------------------------------------------------------------
 
-    def update(self, live: Object | None, new: Object, manager: str, *, now: str | None = None) -> Object:
+    def update(
+        self, live: Object | None, new: Object, manager: str, *, taken: FieldSet | None = None, now: str | None = None
+    ) -> Object:
         """Return ``new`` with managedFields updated for its changes against ``live`` (None on create).
 
         Valid managedFields sent by the client are accepted, and an empty list clears all owners. If they are absent
         or invalid, the live object's are used. As upstream, an update never fails here: if its changes cannot be
-        determined, it clears all owners.
+        determined, the live object's owners stay. The fields in ``taken`` count as changed, whatever their values.
         """
         try:
             owners = self._owners_before(live, new)
@@ -105,9 +108,11 @@ class FieldManager:
                 return _with_entries(new, [])  # ownership is not tracked again until the next apply
             if self._is_redefined and live is not None:
                 owners = self._reconciled(owners, live)
-            owners = self._updated(live or self.zero, new, owners, manager, now)
-        except ElementError, ManagedFieldsError, ConversionError:
+            owners = self._updated(_Changes(self, live or self.zero, new, taken), owners, manager, now)
+        except ManagedFieldsError:
             return _with_entries(new, [])
+        except ElementError, ConversionError:
+            return _with_entries(new, (live or {}).get("metadata", {}).get("managedFields") or [])
         return _with_entries(new, managed.encode(owners))
 
     def _owners_before(self, live: Object | None, new: Object) -> Managed:
@@ -123,9 +128,8 @@ class FieldManager:
                 return managed.decode(sent)
         return managed.decode(stored, trusted=True)
 
-    def _updated(self, live: Object, new: Object, owners: Managed, manager: str, now: str | None) -> Managed:
-        """Return the owners after ``manager`` has updated the object from ``live`` to ``new``."""
-        changes = _Changes(self, live, new)
+    def _updated(self, changes: _Changes, owners: Managed, manager: str, now: str | None) -> Managed:
+        """Return the owners after ``manager`` has made the changes by an update."""
         changed, removed = changes.at(self.api_version)
         if not changed and not removed:
             return managed.capped(self._take_ownership(owners, changes, {}, None))
@@ -189,7 +193,9 @@ class FieldManager:
             raise errors.StatusError(500, "", f"failed to decode managed fields: {error}") from None
         try:
             if not owners and live is not None:
-                owners = self._updated(self.zero, live, {}, managed.BEFORE_FIRST_APPLY, now)
+                owners = self._updated(_Changes(self, self.zero, live), {}, managed.BEFORE_FIRST_APPLY, now)
+            if self.schema is not None and self.schema.name:  # only built-in types have names
+                start = with_null_lists(start, config, self.schema)
             merged, owners = self._apply_with_migration(start, config, owners, manager, force, now)
         except Conflicts as conflicts:
             raise conflicts.status() from None
@@ -389,9 +395,10 @@ class FieldManager:
 
 
 class _Changes:
-    """The diff between two objects, computed lazily for each API version."""
+    """The diff between two objects, computed lazily for each API version. ``taken`` is added to it in their own."""
 
-    def __init__(self, manager: FieldManager, old: Object, new: Object) -> None:
+    def __init__(self, manager: FieldManager, old: Object, new: Object, taken: FieldSet | None = None) -> None:
+        self._taken = taken
         self._manager = manager
         self._old = old
         self._new = new
@@ -421,6 +428,8 @@ class _Changes:
         old_object, shape = old
         new_object, _ = new
         changed, removed = compare(_ownable(old_object), _ownable(new_object), shape)
+        if self._taken and version == manager.api_version:
+            changed = fieldset.union(changed, self._taken)
         return manager.written(changed, version), manager.written(removed, version)
 
 

@@ -196,17 +196,18 @@ def test_subresource_ignores_managed_fields_from_the_client() -> None:
     assert len(owners(STATUS.update(live, new, "controller"))) == 2
 
 
-def test_update_with_malformed_lists_clears_the_owners() -> None:
+def test_update_with_malformed_lists_keeps_the_owners() -> None:
     live = stored(_updated(None, stored(deployment(replicas=1), uid=""), "a", 1))
     broken = _spec(live, template={"spec": {"containers": [{"image": "x"}, None]}})
-    assert owners(_updated(live, broken, "b")) == {}
+    assert owners(_updated(live, broken, "b")) == owners(live) != {}
 
 
 @pytest.mark.parametrize("spec", ["text", 3, [1], {"template": True}, {"template": {"spec": {"containers": 3}}}])
 def test_update_leaves_values_of_the_wrong_type_to_validation(spec: Any) -> None:
     live = _applied(None, with_containers({"name": "c"}), "a")
     for before in (None, live):
-        assert _updated(before, {**_SILENT, "spec": spec}, "b") == {**_SILENT, "spec": spec}
+        updated = _updated(before, {**_SILENT, "spec": spec}, "b")
+        assert (updated["spec"], owners(updated)) == (spec, owners(before or _SILENT))
 
 
 def test_update_that_only_removes_fields_keeps_its_managers_time() -> None:
@@ -420,7 +421,7 @@ def test_ownership_is_compared_in_each_managers_api_version() -> None:
     assert owners(moved) == {("a", "Apply"): {"f:size": {}}}
 
 
-def test_failed_conversion_fails_an_apply_and_clears_the_owners_of_an_update() -> None:
+def test_failed_conversion_fails_an_apply_and_keeps_the_owners_of_an_update() -> None:
     def fail(obj: Object, version: str) -> None:
         raise ConversionError("out of order")
 
@@ -432,7 +433,7 @@ def test_failed_conversion_fails_an_apply_and_clears_the_owners_of_an_update() -
         with pytest.raises(StatusError, match=r"^out of order$") as caught:
             v2.apply(live, two, manager)
         assert caught.value.code == 500
-    assert v2.update(live, live, "b") == two
+    assert v2.update(live, two | {"size": 2}, "b") == live | {"size": 2}
 
 
 def test_apply_of_only_an_empty_keyed_list_owns_nothing() -> None:

@@ -10,7 +10,12 @@ import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from minik8s.apimachinery.apply import FieldManager, equal_ignoring_timestamps, fieldset, validate
+from minik8s.apimachinery.apply import (
+    FieldManager,
+    equal_ignoring_timestamps,
+    fieldset,
+    validate,
+)
 from minik8s.apimachinery.apply.compare import compare
 from minik8s.apimachinery.apply.fieldmanager import _ownable
 from minik8s.apimachinery.apply.managed import decode as decode_managed
@@ -275,7 +280,8 @@ def test_any_object_of_any_kind_is_tracked_and_applied(resource: Any) -> None:
             continue
         found = manager.apply(live, new, "b", force=True, now=T[3])
         again = manager.apply(found, new, "b", now=T[4])
-        assert again == found
+        # As upstream, an empty list that is stored as null counts as a change, which moves only the time.
+        assert again == found or (": []" in dumps(new) and equal_ignoring_timestamps(found, again))
 
 
 @_RUN

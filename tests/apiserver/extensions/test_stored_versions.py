@@ -135,20 +135,22 @@ async def test_managers_of_a_version_that_is_not_served_are_kept(pins):
     assert manager_versions(await pins.apply("a", "v1", size=1)) == ["v1", "v2"]
 
 
-async def test_manager_of_a_removed_version_fails_an_apply_until_an_update_clears_the_owners(pins):
+async def test_manager_of_a_removed_version_fails_an_apply_until_the_owners_are_reset(pins):
     await pins.create("a", "v2", size=1)
     await pins.redefine(version("v1", OLD))
     refused = await pins.apply("a", "v1", 500, size=1)
     assert refused["message"] == f"request to convert CR to an invalid group/version: {pins.group}/v2"
-    assert manager_versions(await pins.api.patch(f"{pins.path('v1')}/a", {})) == []
+    assert len(manager_versions(await pins.api.patch(f"{pins.path('v1')}/a", {}))) == 1
+    assert manager_versions(await pins.api.patch(f"{pins.path('v1')}/a", {"metadata": {"managedFields": [{}]}})) == []
     await pins.apply("a", "v1", size=1)
 
 
-async def test_field_that_a_managers_version_lacks_fails_an_apply_and_makes_an_update_clear_the_owners(pins):
+async def test_field_that_a_managers_version_lacks_fails_an_apply_and_makes_an_update_keep_the_owners(pins):
     await pins.create("a", "v2", size=1)
+    before = manager_versions(await pins.api.get(f"{pins.path('v1')}/a"))
     refused = await pins.apply("a", "v1", 500, old="x")
     assert refused["message"] == "failed to convert new object: .spec.old: field not declared in schema"
-    assert manager_versions(await pins.api.patch(f"{pins.path('v1')}/a", {"spec": {"old": "x"}})) == []
+    assert manager_versions(await pins.api.patch(f"{pins.path('v1')}/a", {"spec": {"old": "x"}})) == before
 
 
 async def test_object_of_a_removed_version_is_refused_until_the_version_is_back(pins, api, server, tmp_path):
