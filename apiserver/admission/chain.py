@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Generic
 
+from minik8s.api.podresources import Amounts
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object, ObjectT
 from minik8s.apimachinery.resources import Resource
@@ -19,7 +20,7 @@ class Attributes(Generic[ObjectT]):
     """
 
     __slots__ = (
-        "annotations", "dry_run", "is_reinvocation", "name", "namespace", "needs_reinvocation", "obj", "old",
+        "annotations", "charged", "dry_run", "is_reinvocation", "name", "namespace", "needs_reinvocation", "obj", "old",
         "operation", "options", "reinvocation_state", "resource", "resource_path", "subresource", "user", "verb",
         "waits", "warnings",
     )  # fmt: skip
@@ -58,6 +59,7 @@ class Attributes(Generic[ObjectT]):
         self.options = options  # the fields of ``CreateOptions``, ``UpdateOptions`` or ``DeleteOptions``
         self.needs_reinvocation = False  # a webhook or policy changed the object
         self.is_reinvocation = False
+        self.charged: Amounts | None = None  # the object's usage, if an earlier attempt has charged the quotas for it
         self.reinvocation_state: dict[str, Any] | None = None  # by plugin
         self.warnings: list[str] = [] if warnings is None else warnings
         self.annotations: dict[str, str] = {} if annotations is None else annotations  # for the audit log

@@ -84,6 +84,11 @@ class ResourceQuota(Plugin):
         affects_usage = evaluator.handles(attributes.operation, attributes.subresource)
         if not affects_usage and not _changes_scope(evaluator, attributes):
             return
+        assert attributes.obj is not None, "an object is created or updated"
+        usage = evaluator.usage(attributes.obj)
+        if usage == attributes.charged:  # the write is tried again, with another address, port or generated name
+            return
+        attributes.charged = usage
 
         waiter = AdmissionWaiter(attributes, evaluator)
         queue = self._waiting.get(namespace)

@@ -11,6 +11,7 @@ from tests.apiserver.conftest import ANY_STORE, Api
 from tests.apiserver.extensions.definitions import DEFINITIONS, TEXT, establish, schema
 from tests.apiserver.extensions.made import definition, instance, version
 from tests.apiserver.manifests import config_map, deployment, pod, service
+from tests.apiserver.test_admission import quota
 
 pytestmark = ANY_STORE
 _ALLOW: Object = {"allowed": True}
@@ -174,3 +175,30 @@ async def test_mutation_in_another_version_keeps_the_fields_of_the_requested_one
 
     assert created["spec"] == {"when": "now", "image": "a", "colour": "red"}
     await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")
+
+
+@pytest.mark.parametrize("verb", ["create", "update"])
+async def test_a_service_that_loses_its_address_to_another_is_charged_once(
+    api, hooks, configure: Configure, core, namespace, verb
+) -> None:
+    path = await quota(api, namespace, "one", {"services.nodeports": "1"})
+    if verb == "update":
+        await api.create(f"{core}/services", service("one"))
+    rivals = "/api/v1/namespaces/default/services"
+
+    async def take_the_port(review: Object) -> Object:
+        if len(hooks.asked["/services"]) == 1:
+            ports = review["object"]["spec"]["ports"]
+            await api.create(rivals, service(namespace, type="NodePort", ports=ports))
+        return _ALLOW
+
+    await configure("validating", _hook(hooks, take_the_port, "services"))
+    if verb == "update":
+        await api.patch(f"{core}/services/one", {"spec": {"type": "NodePort"}})
+    else:
+        await api.create(f"{core}/services", service("one", type="NodePort"))
+
+    assert len(hooks.asked["/services"]) == 2
+    assert (await api.get(path))["status"]["used"] == {"services.nodeports": "1"}
+    await api.call("DELETE", f"{rivals}/{namespace}")
+    await api.call("DELETE", f"{core}/services/one")
