@@ -25,8 +25,6 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 from minik8s.apiserver.timeslice import sliced
 
-#: The most attempts if the object is created or deleted concurrently.
-_ATTEMPTS = 5
 _JSON_TYPES: dict[type, str] = {list: "array", str: "string"}
 
 
@@ -59,7 +57,7 @@ async def apply(
         new = await endpoint.run_field_operation(partial(_merge, request, endpoint, current, config, options), fields)
         return await admission.admit(new, current)
 
-    for attempt in range(_ATTEMPTS):
+    for attempt in range(commit.MAX_CREATE_RACES):
         try:
             updated = await commit.update(
                 endpoint,
@@ -89,7 +87,7 @@ async def apply(
             created = await create_object(request, endpoint, chain, new, options, lease=lease, applied=True)
             return await sliced(object_response, request, endpoint, created, 201)
         except StatusError as error:
-            if error.reason != "AlreadyExists" or attempt + 1 == _ATTEMPTS:
+            if error.reason != "AlreadyExists" or attempt + 1 == commit.MAX_CREATE_RACES:
                 raise
     raise AssertionError("the last attempt returns or raises")
 

@@ -24,6 +24,8 @@ Validate = Callable[[Object], Awaitable[None]]
 
 #: A write that loses this many races in a row fails with 409.
 MAX_RACES = 100
+#: The most attempts of an apply or an update that may create its object, if others create and delete it meanwhile.
+MAX_CREATE_RACES = 5
 #: The most attempts to allocate an address or port that others may take concurrently.
 MAX_ALLOCATIONS = 16
 

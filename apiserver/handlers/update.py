@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.apply import FieldSet
+from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Chain
 from minik8s.apiserver.encoding.negotiation import require_acceptable
@@ -72,23 +73,31 @@ async def update(
         check_uid(endpoint, new, current)
         return await admission.admit(new, current, taken)
 
-    try:
-        updated = await commit.update(
-            endpoint, key, info.name, modify,
-            validate=admission.validate, dry_run=options.dry_run, lease=lease, min_revision=revision,
-        )  # fmt: skip
-    except commit.Missing:
-        if check_create is None or not endpoint.strategy.allow_create_on_update:
-            raise
+    for attempt in range(commit.MAX_CREATE_RACES):
+        try:
+            updated = await commit.update(
+                endpoint, key, info.name, modify,
+                validate=admission.validate, dry_run=options.dry_run, lease=lease, min_revision=revision,
+            )  # fmt: skip
+            return await sliced(object_response, request, endpoint, updated)
+        except commit.Missing:
+            if check_create is None or not endpoint.strategy.allow_create_on_update:
+                raise
+
         new = sent or await read()
+        sent = None
         check_uid(endpoint, new, {"metadata": {"namespace": info.namespace, "name": info.name}})
         if not options.dry_run:
             new["metadata"].pop("resourceVersion", None)
         if check := check_create(request):
             await check
-        created = await create_object(request, endpoint, chain, new, options, lease=lease)
-        return await sliced(object_response, request, endpoint, created, 201)
-    return await sliced(object_response, request, endpoint, updated)
+        try:
+            created = await create_object(request, endpoint, chain, new, options, lease=lease)
+            return await sliced(object_response, request, endpoint, created, 201)
+        except StatusError as error:
+            if error.reason != "AlreadyExists" or attempt + 1 == commit.MAX_CREATE_RACES:
+                raise
+    raise AssertionError("the last attempt returns or raises")
 
 
 class UpdateAdmission:

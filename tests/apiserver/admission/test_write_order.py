@@ -202,3 +202,19 @@ async def test_a_service_that_loses_its_address_to_another_is_charged_once(
     assert (await api.get(path))["status"]["used"] == {"services.nodeports": "1"}
     await api.call("DELETE", f"{rivals}/{namespace}")
     await api.call("DELETE", f"{core}/services/one")
+
+
+async def test_update_that_loses_the_race_to_create_its_object_updates_it(
+    api, hooks, configure: Configure, core
+) -> None:
+    async def create_first(review: Object) -> Object:
+        if len(hooks.asked["/limitranges"]) == 1:
+            await api.create(f"{core}/limitranges", {"metadata": {"name": "one"}})
+        return _ALLOW
+
+    await configure("validating", _hook(hooks, create_first, "limitranges"))
+
+    updated = await api.call("PUT", f"{core}/limitranges/one", {"metadata": {"name": "one", "labels": {"a": "b"}}}, 200)
+
+    assert updated["metadata"]["labels"] == {"a": "b"}
+    assert [review["operation"] for review in hooks.asked["/limitranges"]] == ["CREATE", "CREATE", "UPDATE"]
