@@ -28,10 +28,9 @@ def unstorable_lists(sent: Any, shape: Shape, *, is_echo: bool = False) -> Field
         for name, value in sent.items():
             if type(value) in (dict, list) and (field := shape.schema.fields.get(name)):
                 step, child = shape.fields[name]
-                if value == [] and _is_null_when_empty(field) and not is_echo:
-                    found[step] = {}
-                elif child.kind == LEAF:
-                    if _is_unstorable(value, field.schema, is_echo, in_list=False):
+                if child.kind == LEAF:
+                    is_emptied = value == [] and _is_null_when_empty(field) and not is_echo
+                    if is_emptied or _is_unstorable(value, field.schema, is_echo, in_list=False):
                         found[step] = {}
                 elif inner := unstorable_lists(value, child, is_echo=is_echo):
                     found[step] = inner

@@ -27,6 +27,7 @@ def _selector(**selector):
         ("Role", {"rules": None}, []),
         ("Role", {"rules": [{"verbs": ["get"], "resourceNames": []}]}, [".rules"]),
         ("Role", {"rules": [{"verbs": ["get"], "resourceNames": None}]}, []),
+        ("CSINode", {"spec": {"drivers": []}}, []),
         ("LimitRange", _limits("1024Mi"), [".spec.limits"]),
         ("LimitRange", _limits("1Gi"), []),
         ("NetworkPolicy", {"spec": {"ingress": []}}, []),
