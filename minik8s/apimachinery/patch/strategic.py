@@ -302,6 +302,8 @@ def _merge_ordered_lists(original: dict[str, Json], patch: dict[str, Json], sche
             continue
         if not live and not change:
             raise PatchError("no elements in any of the given slices")
+        if not merge_key and any(isinstance(value, dict) for value in (*order, *merged)):
+            raise PatchError(f"cannot order the list {name}, which has no merge key")  # upstream panics
         original[name] = _ordered(merged, order, live_order, merge_key)
 
 

@@ -139,6 +139,7 @@ def test_patching_does_not_mutate_its_arguments() -> None:
         ({"spec": {"$setElementOrder/containers": [{"name": "a"}], "containers": [A, {"$patch": "replace"}]}}, "The order in patch list:"),
         ({"spec": {"$setElementOrder/containers": [], "containers": None}}, "expected a []interface {}"),
         ({"spec": {"$setElementOrder/volumes": [], "volumes": []}}, "no elements in any of the given slices"),
+        ({"spec": {"$setElementOrder/tolerations": [{}], "tolerations": [{}]}}, "which has no merge key"),
         (pod("x"), "list element types are not identical"),  # type: ignore[arg-type]
         ([], "cannot unmarshal"),
     ],
