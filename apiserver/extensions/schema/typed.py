@@ -12,6 +12,7 @@ from minik8s.apimachinery.schema import Field, Schema, definition
 from minik8s.util.preemption import checkpoint
 
 _OBJECT_META: Final = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
+_PRESERVE: Final = "x-kubernetes-preserve-unknown-fields"
 _GO_TYPES: Final = {"string": "string", "integer": "int64", "number": "float64", "boolean": "bool"}
 
 
@@ -20,14 +21,9 @@ def typed(schema: Object) -> Schema:
     root = _convert(schema)
     if root.kind == "any":  # schemaless: only metadata has a known type
         root = Schema("object")
-        root.element = _undeclared(schema) if schema else Schema("any")
+        root.element = Schema("any") if not schema or schema.get(_PRESERVE) else None
     _add_resource_fields(root)
     return root
-
-
-def _undeclared(schema: Object) -> Schema | None:
-    """Return the ``Schema`` of the fields that an object keeps without declaring them, or None if it keeps none."""
-    return Schema("any") if schema.get("x-kubernetes-preserve-unknown-fields") else None
 
 
 def _add_resource_fields(node: Schema) -> None:
@@ -56,38 +52,40 @@ class _Field(Field):
         self.default = default
 
 
-def _convert(schema: Object) -> Schema:
+def _convert(schema: Object, is_open: bool = False) -> Schema:
+    """Convert one node. As upstream, an apply may have undeclared fields anywhere below a node that preserves them,
+    which ``is_open`` says. An int-or-string has no type, so only validation refuses other values for it.
+    """
     checkpoint()
-    if schema.get("x-kubernetes-int-or-string"):
-        return Schema("intstr")
+    is_open = is_open or bool(schema.get(_PRESERVE))
     kind = schema.get("type")
     if kind == "object":
-        return _convert_object(schema)
+        return _convert_object(schema, is_open)
     if kind == "array":
         node = Schema("list", "[]interface {}")
-        node.element = _convert(schema.get("items") or {})
+        node.element = _convert(schema.get("items") or {}, is_open)
         node.list_type = schema.get("x-kubernetes-list-type") or "atomic"
         node.list_keys = tuple(schema.get("x-kubernetes-list-map-keys") or ())
         return node
     return _plain(kind) if kind in _GO_TYPES else Schema("any")
 
 
-def _convert_object(schema: Object) -> Schema:
+def _convert_object(schema: Object, is_open: bool) -> Schema:
     fields: dict[str, Any] = schema.get("properties") or {}
     extra = schema.get("additionalProperties")
     if fields:
         node = Schema("object")
         for name, child in fields.items():
-            node.fields[name] = _Field(name, _convert(child), child.get("default"))
+            node.fields[name] = _Field(name, _convert(child, is_open), child.get("default"))
     elif isinstance(extra, dict):
         node = Schema("map", "map[string]interface {}")
-        node.element = _convert(extra)
+        node.element = _convert(extra, is_open)
     else:
-        node = Schema("any")
+        node = Schema("any", "map[string]interface {}")
     if schema.get("x-kubernetes-embedded-resource"):
         node = node if node.kind == "object" else Schema("object")
         _add_resource_fields(node)
     if node.kind == "object":
-        node.element = _undeclared(schema)
+        node.element = Schema("any") if is_open else None
     node.atomic = schema.get("x-kubernetes-map-type") == "atomic"
     return node

@@ -56,9 +56,12 @@ def _errors(value: Any, schema: Schema, path: _Path, duplicates: bool) -> Iterat
     """Yield the path and the reason of each mismatch between a value and its schema."""
     checkpoint()
     kind = schema.kind
-    if value is None or kind == "any":
+    if value is None:
         return
-    if kind in ("object", "map"):
+    if kind == "any":
+        if schema.go.startswith("map[") and not isinstance(value, dict):  # a free-form object
+            yield path, f"expected map, got &{{{go_value(value)}}}"
+    elif kind in ("object", "map"):
         if isinstance(value, dict):
             yield from _map_errors(value, schema, path, duplicates)
         else:

@@ -72,7 +72,7 @@ def test_server_side_apply_uses_the_list_and_map_types_of_the_schema() -> None:
     spec = shape_of(Structural(SCHEMA).node).fields["spec"][1]
     shapes = {name: repr(shape).split(" ")[1] for name, (_, shape) in spec.fields.items()}
     assert shapes == {
-        "port": "leaf", "note": "leaf", "any": "deduced", "rules": "keyed", "tags": "set", "plain": "leaf", "whole": "leaf",
+        "port": "deduced", "note": "leaf", "any": "deduced", "rules": "keyed", "tags": "set", "plain": "leaf", "whole": "leaf",
         "template": "struct",
     }  # fmt: skip
     assert spec.fields["rules"][1].identify({"host": "a", "path": "/"}) == 'k:{"host":"a","port":80}'

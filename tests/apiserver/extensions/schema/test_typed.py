@@ -1,0 +1,27 @@
+"""What server-side apply accepts for a CRD's schema, as v1.37's field manager does."""
+
+import pytest
+
+from minik8s.apimachinery.apply import validate
+from minik8s.apiserver.extensions.schema.typed import typed
+
+_PRESERVE = {"x-kubernetes-preserve-unknown-fields": True}
+_STRUCT = {"type": "object", "properties": {"known": {"type": "string"}}}
+
+
+def _check(schema, value):
+    validate.check({"spec": value}, typed({"type": "object", "properties": {"spec": schema}}))
+
+
+def test_undeclared_fields_may_be_applied_anywhere_below_a_node_that_preserves_them():
+    outer = {"type": "object", "properties": {"items": {"type": "array", "items": _STRUCT}}}
+    value = {"items": [{"other": 1}]}
+    _check(outer | _PRESERVE, value)
+    with pytest.raises(validate.TypedError, match=r"^\.spec\.items\[0\]\.other: field not declared in schema$"):
+        _check(outer, value)
+
+
+def test_a_free_form_object_must_be_a_map_but_an_int_or_string_is_left_to_validation():
+    _check({"x-kubernetes-int-or-string": True}, [1])
+    with pytest.raises(validate.TypedError, match=r"^\.spec: expected map, got &\{1\}$"):
+        _check({"type": "object"} | _PRESERVE, 1)
