@@ -79,7 +79,7 @@ async def test_write_in_the_storage_version_needs_the_webhook_for_managers_of_an
     await disks.apply("v2", "one", 201, spec={"capacity": "1"})
     disks.is_down = True
     assert "out of order" in (await disks.apply("v1", "two", 500, spec={"note": "n"}))["message"]
-    assert managers(await api.patch(disks.path("v1"), {"spec": {"note": "n"}})) == []
+    assert managers(await api.patch(disks.path("v1"), {"spec": {"note": "n"}})) == ["one"]
 
 
 async def test_pruning_shows_the_webhook_an_object_without_metadata(disks):
