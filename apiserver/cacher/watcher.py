@@ -24,7 +24,7 @@ _SLICE_SECONDS = 0.002
 _MANY_WATCHERS = 32
 _GAP_A_WATCHER = 0.00008
 _LONGEST_GAP = 0.01
-#: The turns of the event loop in which a request gets from its socket to its handler, or from the store to its response.
+#: The loop's turns in which a request gets from its socket to its handler, or from the store to its response.
 _TURNS_OF_A_REQUEST = 3
 #: The objects or changes from a watch's backlog that one write looks at, and the time that it may take.
 _BACKLOG_STEP = 100

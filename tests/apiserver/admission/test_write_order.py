@@ -11,7 +11,6 @@ from tests.apiserver.conftest import ANY_STORE, Api
 from tests.apiserver.extensions.definitions import DEFINITIONS, TEXT, establish, schema
 from tests.apiserver.extensions.made import definition, instance, version
 from tests.apiserver.manifests import config_map, deployment, pod, service
-from tests.apiserver.test_admission import quota
 
 pytestmark = ANY_STORE
 _ALLOW: Object = {"allowed": True}
@@ -181,7 +180,11 @@ async def test_mutation_in_another_version_keeps_the_fields_of_the_requested_one
 async def test_a_service_that_loses_its_address_to_another_is_charged_once(
     api, hooks, configure: Configure, core, namespace, verb
 ) -> None:
-    path = await quota(api, namespace, "one", {"services.nodeports": "1"})
+    hard = {"services.nodeports": "1"}
+    path = f"{core}/resourcequotas/one"
+    await api.create(f"{core}/resourcequotas", {"metadata": {"name": "one"}, "spec": {"hard": hard}})
+    await api.patch(f"{path}/status", {"status": {"hard": hard, "used": {"services.nodeports": "0"}}})
+    await api.synced(f"{core}/resourcequotas")
     if verb == "update":
         await api.create(f"{core}/services", service("one"))
     rivals = "/api/v1/namespaces/default/services"
@@ -199,7 +202,7 @@ async def test_a_service_that_loses_its_address_to_another_is_charged_once(
         await api.create(f"{core}/services", service("one", type="NodePort"))
 
     assert len(hooks.asked["/services"]) == 2
-    assert (await api.get(path))["status"]["used"] == {"services.nodeports": "1"}
+    assert (await api.get(path))["status"]["used"] == hard
     await api.call("DELETE", f"{rivals}/{namespace}")
     await api.call("DELETE", f"{core}/services/one")
 
