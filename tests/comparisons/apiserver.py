@@ -83,6 +83,7 @@ class ApiComparison(Comparison):
     listed = (*LISTED, *api_calls.LISTED)
     #: More flags for kube-apiserver.
     real_flags: tuple[str, ...] = ()
+    hooks: webhook_server.WebhookServer
     _webhook: Object | None = None
 
     def __init__(self) -> None:
@@ -111,8 +112,8 @@ class ApiComparison(Comparison):
                 for process in (server.store, server):
                     stack.callback(process.stop)
                     process.start()
-            hooks = await stack.enter_async_context(webhook_server.running(pki))
-            self._webhook = hooks.on("/convert", convert)
+            self.hooks = await stack.enter_async_context(webhook_server.running(pki))
+            self._webhook = self.hooks.on("/convert", convert)
             for server in servers:
                 self.store_urls[await stack.enter_async_context(session(server.url, pki.ca))] = server.store.url
             yield Targets(*self.store_urls)

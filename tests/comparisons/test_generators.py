@@ -5,11 +5,12 @@ from random import Random
 
 import pytest
 
-from tests.comparisons import compaction, pods, proxy, workloads
+from tests.comparisons import compaction, pods, proxy, workloads, write_scripts
 
 
 @pytest.mark.parametrize(
-    "generate", [pods.generate, workloads.generate, compaction.COMPARISON.generate, proxy.generate]
+    "generate",
+    [pods.generate, workloads.generate, compaction.COMPARISON.generate, proxy.generate, write_scripts.generate],
 )
 def test_seeds_give_repeatable_and_distinct_scripts(generate):
     saved = [json.dumps(generate(Random(seed))) for seed in range(50)]
