@@ -9,7 +9,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import aggregate, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.schema import validate_structural
-from minik8s.apiserver.extensions.validation import approval, ca_bundle_problem, is_protected
+from minik8s.apiserver.extensions.validation import approval, ca_bundle, ca_bundle_problem, is_protected
 
 #: Field of ``spec.names`` -> the condition's reason when that name conflicts.
 _NAMES = (("plural", "PluralConflict"), ("singular", "SingularConflict"), ("shortNames", "ShortNamesConflict"))
@@ -79,6 +79,18 @@ def status(crd: Object, others: Iterable[Object], now: str) -> Object:
     else:
         meta.remove_condition(new_status, "NonStructuralSchema")
     return new_status
+
+
+def is_served(crd: Object) -> bool:
+    """Return whether a CRD's custom resources can be used.
+
+    A blank ``caBundle``, the placeholder of many manifests, keeps a CRD from being established. Upstream serves its
+    resources nevertheless, and only leaves them out of discovery.
+    """
+    if meta.condition_is_true(crd, "Established"):
+        return True
+    bundle = ca_bundle(crd["spec"].get("conversion") or {})
+    return bundle.isspace() and meta.condition_is_true(crd, "NamesAccepted")
 
 
 def _established(spec: Object, *, has_names: bool) -> Object:

@@ -17,7 +17,7 @@ from minik8s.apiserver.authentication.user import MASTERS_GROUP, User
 from minik8s.apiserver.cacher import Change, ResourceCache
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
-from minik8s.apiserver.extensions.conditions import condition, status
+from minik8s.apiserver.extensions.conditions import condition, is_served, status
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.delete import Deletion
 from minik8s.apiserver.registry import Strategy
@@ -173,7 +173,7 @@ class CRDController:
         """Try once to delete a terminating CRD's custom resources and remove its finalizer."""
         await self._kinds.settled(name)
         cache = self._kinds.cache(name)
-        if cache is None or not meta.condition_is_true(crd, "Established"):
+        if cache is None or not is_served(crd):
             await self._remove_finalizer(name, "NeverEstablished", "resource was never established")
             return
         text = "CustomResource deletion is in progress"

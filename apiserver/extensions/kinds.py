@@ -21,6 +21,7 @@ from minik8s.apiserver.cacher.interface import EndpointCacher
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.extensions.codec import CustomCodec, ServedCodec
+from minik8s.apiserver.extensions.conditions import is_served
 from minik8s.apiserver.extensions.controller import CRDController
 from minik8s.apiserver.extensions.conversion.converted import Convert, ConvertedCacher, ConvertingStore, RawCodec
 from minik8s.apiserver.extensions.conversion.owners import OwnerConverter
@@ -58,12 +59,13 @@ class Kind:
         versions = spec["versions"]
         self.uid = crd["metadata"]["uid"]
         self.generation = crd["metadata"].get("generation", 1)
-        self.accepted = meta.condition_is_true(crd, "Established")
+        self.is_established = meta.condition_is_true(crd, "Established")
+        self.is_served = is_served(crd)
         self.terminating = meta.is_deleting(crd)
         self.accepted_names: Object = accepted_names
         conversion = spec.get("conversion") or {}
         self.webhook: Object | None = conversion.get("webhook") if conversion.get("strategy") == "Webhook" else None
-        # Nothing is served until the CRD is established, but stored objects are still read.
+        # Nothing is served until the CRD's names are accepted, but stored objects are still read.
         self.names: Object = {**spec["names"], **{k: v for k, v in accepted_names.items() if v}}
         self.names["plural"] = spec["names"]["plural"]
         kind = self.names["kind"]
@@ -83,7 +85,7 @@ class Kind:
         self.has_mixed_versions = any(f"{group}/{name}" in (*self._listed, *unlisted) for name in self.differing)
         self.removed = frozenset(f"{group}/{name}" for name in removed_versions(crd))
         self.codec_state = (self.generation, self.has_mixed_versions, self.removed)
-        self.content = (self.uid, self.accepted, repr(accepted_names), *self.codec_state)
+        self.content = (self.uid, self.is_established, self.is_served, repr(accepted_names), *self.codec_state)
         self.state = (*self.content, self.terminating)
 
     def _row(self, spec: Object, version: Version) -> Resource:
@@ -106,6 +108,7 @@ class Kind:
             deprecation=deprecation(group, names["kind"], entry, [v.facts for v in self.versions]),
             list_kind=names.get("listKind") or f"{names['kind']}List",
             definition=version,
+            is_discoverable=self.is_established,
         )
 
     def codec(self) -> CustomCodec | RawCodec:
@@ -291,7 +294,7 @@ class CustomKinds:
         for version, row in zip(kind.versions, kind.rows, strict=True):
             # A CRD never replaces a built-in resource.
             taken = resources.lookup(row.group, row.version, row.plural) or resources.by_kind(row.api_version, row.kind)
-            if not kind.accepted or not version.facts["served"] or taken is not None:
+            if not kind.is_served or not version.facts["served"] or taken is not None:
                 continue
             strategy = CustomStrategy(row, version, terminating=kind.terminating, has_versions=len(kind.versions) > 1)
             strategy.set_versions(kind.rows, kind.versions)

@@ -21,7 +21,7 @@ def register_kinds(definitions: Iterable[Object]) -> None:
     for crd in definitions:
         kind = Kind(crd, orjson.dumps(crd)[1:])
         served = [row for version, row in zip(kind.versions, kind.rows, strict=True) if version.facts["served"]]
-        resources.change(add=[row for row in served if kind.accepted and not _is_taken(row)])
+        resources.change(add=[row for row in served if kind.is_established and not _is_taken(row)])
 
 
 def _is_taken(row: Resource) -> bool:

@@ -324,11 +324,16 @@ def _validate_conversion(conversion: Object, old: Object | None) -> list[FieldEr
     return field_errors + _validate_review_versions(versions, f"{path}.conversionReviewVersions", old)
 
 
+def ca_bundle(conversion: Object) -> bytes:
+    """Return the decoded ``caBundle`` in a CRD's ``spec.conversion``, which is empty if there is none."""
+    return base64.b64decode(((conversion.get("webhook") or {}).get("clientConfig") or {}).get("caBundle") or "")
+
+
 def ca_bundle_problem(conversion: Object) -> str:
     """Return why the ``caBundle`` in a CRD's ``spec.conversion`` is unusable; empty if it is usable or absent."""
-    if bundle := ((conversion.get("webhook") or {}).get("clientConfig") or {}).get("caBundle"):
+    if bundle := ca_bundle(conversion):
         try:
-            Pool.from_pem(base64.b64decode(bundle))
+            Pool.from_pem(bundle)
         except ValueError as error:
             return str(error)
     return ""

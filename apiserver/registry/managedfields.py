@@ -10,7 +10,7 @@ from minik8s.apimachinery.apply import FieldManager, fields
 from minik8s.apimachinery.apply.fieldmanager import Converter
 from minik8s.apimachinery.apply.fieldset import FieldSet
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.resources import Resource, served
+from minik8s.apimachinery.resources import Resource, versions_of
 from minik8s.apimachinery.schema import Schema, schema_for
 from minik8s.apiserver.registry import CONVERSIONS, Strategy
 
@@ -79,7 +79,7 @@ def field_manager(
 
 def served_versions(resource: Resource) -> dict[str, Resource]:
     """Return every served version of a resource, by API version."""
-    return {other.api_version: other for other in served() if other.storage_prefix == resource.storage_prefix}
+    return {other.api_version: other for other in versions_of(resource)}
 
 
 def _custom_versions_with_reset(strategy: Strategy, subresource: str) -> list[str]:

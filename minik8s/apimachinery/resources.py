@@ -47,6 +47,8 @@ class Resource:
     """The schema and decoder from the CustomResourceDefinition; None for a built-in resource. A custom kind may have
     the same name as a built-in kind in another group.
     """
+    is_discoverable: bool = True
+    """False for a custom resource that is served although its CRD is not established."""
 
     @property
     def api_version(self) -> str:
@@ -256,8 +258,14 @@ class _CustomResources:
 
 
 def served() -> tuple[Resource, ...]:
-    """Return all resources that are served now: the same tuple, until a custom one is registered or unregistered."""
+    """Return all resources that discovery lists now: the same tuple, until a custom one is registered or removed."""
     return current_world().local(_CustomResources).served
+
+
+def versions_of(resource: Resource) -> list[Resource]:
+    """Return the resources that serve the same stored objects, whether discovery lists them or not."""
+    rows = (*RESOURCES, *current_world().local(_CustomResources).by_plural.values())
+    return [row for row in rows if row.storage_prefix == resource.storage_prefix]
 
 
 def change(remove: Iterable[Resource] = (), add: Iterable[Resource] = ()) -> None:
@@ -269,7 +277,7 @@ def change(remove: Iterable[Resource] = (), add: Iterable[Resource] = ()) -> Non
     for row in add:
         custom.by_plural[row.group, row.version, row.plural] = row
         custom.by_kind[row.api_version, row.kind] = row
-    custom.served = (*RESOURCES, *custom.by_plural.values())
+    custom.served = (*RESOURCES, *(row for row in custom.by_plural.values() if row.is_discoverable))
 
 
 def lookup(group: str, version: str, plural: str) -> Resource | None:

@@ -2,10 +2,20 @@
 
 import pytest
 
+from minik8s.apimachinery import meta
 from tests.apiserver.admission import webhook_server
 from tests.apiserver.conftest import ANY_STORE
-from tests.apiserver.extensions.definitions import DEFINITIONS, NUMBER, TEXT, apply, establish, schema
-from tests.apiserver.extensions.made import definition, version
+from tests.apiserver.extensions.definitions import (
+    DEFINITIONS,
+    NUMBER,
+    TEXT,
+    apply,
+    establish,
+    schema,
+    until,
+    until_gone,
+)
+from tests.apiserver.extensions.made import definition, instance, version
 
 pytestmark = ANY_STORE
 SIZE_FIELDS = {"v1": "size", "v2": "capacity"}
@@ -117,3 +127,25 @@ async def test_requests_for_a_cached_object_fail_while_the_webhook_is_down(disks
     await api.call("DELETE", disks.path("v2"), code=500)
     await api.get(disks.path("v2"), resourceVersion="0")  # upstream's watch cache answers this too
     await api.get(disks.path("v1"))
+
+
+async def test_kind_with_a_blank_ca_bundle_is_served_but_not_discovered(api):
+    crd = definition(scope="Cluster")
+    client = {"url": "https://127.0.0.1:1/", "caBundle": "Cg=="}
+    webhook = {"clientConfig": client, "conversionReviewVersions": ["v1"]}
+    crd["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
+    path = f"{DEFINITIONS}/{crd['metadata']['name']}"
+    root = f"/apis/{crd['spec']['group']}/v1"
+    await api.create(DEFINITIONS, crd)
+    stored = await until(api, path, "named", lambda obj: obj["status"].get("conditions"))
+    assert meta.get_condition(stored, "Established")["reason"] == "InvalidCABundle"
+
+    await apply(api, f"{root}/crontabs/mine", instance(crd), "user", 201)
+    assert (await api.http.get(root)).status_code == 404
+
+    await api.call("DELETE", path)
+    await until_gone(api, path)
+    del client["caBundle"]
+    await establish(api, crd)
+    assert (await api.call("GET", f"{root}/crontabs"))["items"] == []
+    await api.call("DELETE", path)
