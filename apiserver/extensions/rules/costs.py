@@ -23,12 +23,12 @@ def elements(schema: Object, around: int | None) -> int | None:
     """Return how many times a child of ``schema`` can occur in one object, or None if unbounded.
 
     That is ``around``, the number of times that the schema itself can occur, times its ``maxItems`` or
-    ``maxProperties`` if it is a list or map.
+    ``maxProperties`` if it is a list, or has ``additionalProperties`` of any form.
     """
     limit: int | None = 1
     if schema.get("type") == "array":
         limit = schema.get("maxItems")
-    elif schema.get("type") == "object" and isinstance(schema.get("additionalProperties"), dict):
+    elif schema.get("type") == "object" and schema.get("additionalProperties") is not None:
         limit = schema.get("maxProperties")
     return None if limit is None or around is None else times(around, max(limit, 0))
 

@@ -15,6 +15,7 @@ from minik8s.apimachinery import meta, names, v1
 from minik8s.apimachinery.errors import (
     FieldError,
     duplicate,
+    forbidden_field,
     invalid_value,
     not_supported,
     required,
@@ -184,10 +185,11 @@ def _validate_selector(selector: v1.DeviceSelector, path: str) -> list[FieldErro
     expression_path = f"{path}.cel.expression"
     if len(expression.encode()) > _MAX_EXPRESSION:
         return [too_long(expression_path, _MAX_EXPRESSION)]
-    from minik8s.apimachinery.cel.devices import selector_error  # noqa: PLC0415 - loads the type checker
+    from minik8s.apimachinery.cel.devices import is_too_costly, selector_error  # noqa: PLC0415 - loads CEL
 
-    problem = selector_error(expression)
-    return [invalid_value(expression_path, expression, problem)] if problem else []
+    if problem := selector_error(expression):
+        return [invalid_value(expression_path, expression, problem)]
+    return [forbidden_field(expression_path, "too complex, exceeds cost limit")] if is_too_costly(expression) else []
 
 
 def _validate_opaque_config(config: _Configuration | v1.DeviceClassConfiguration, path: str) -> list[FieldError]:

@@ -20,6 +20,7 @@ from minik8s.apimachinery.cel.tree import (
     walk,
 )
 from minik8s.apimachinery.cel.types import (
+    ANY,
     BOOL,
     BYTES,
     DOUBLE,
@@ -120,7 +121,7 @@ class Checker:
             field = unescape(field) if owner.is_escaped else field
         elif owner.is_variable:
             self._unifier.unify([DYN], [owner])
-        elif owner not in (DYN, ERROR):
+        elif owner not in (DYN, ANY, ERROR):
             self._report(node.position, f"type '{owner}' does not support field selection")
         return field, generic(OPTIONAL, kind) if is_optional else kind
 
@@ -175,7 +176,7 @@ class Checker:
         """Return the type that an entry of a literal contributes. One marked with ``?`` must be an optional."""
         if is_optional and node.type.name == OPTIONAL:
             return node.type.parameters[0]
-        if is_optional and node.type != DYN:
+        if is_optional and node.type not in (DYN, ANY):
             self._report(node.position, f"expected type '{generic(OPTIONAL, node.type)}' but found '{node.type}'")
         return node.type
 

@@ -6,12 +6,13 @@ error.
 
 from typing import Any, Final
 
+from minik8s.apimachinery.cel.costs import Shape, estimate_cost
 from minik8s.apimachinery.cel.environment import Dialect
-from minik8s.apimachinery.cel.errors import Budget, CompileError, EvaluationError, Failure, NoSuchKey
+from minik8s.apimachinery.cel.errors import CALL_LIMIT, Budget, CompileError, EvaluationError, Failure, NoSuchKey
 from minik8s.apimachinery.cel.library.quantities import parse_quantity
 from minik8s.apimachinery.cel.library.versions import parse
 from minik8s.apimachinery.cel.program import Program
-from minik8s.apimachinery.cel.types import BOOL, DYN, STRING, object_type, parse_type
+from minik8s.apimachinery.cel.types import ANY, BOOL, STRING, object_type, parse_type
 from minik8s.apimachinery.cel.values import named
 from minik8s.apimachinery.meta import Object
 
@@ -19,9 +20,25 @@ _DEVICE: Final = object_type(
     "kubernetes.DRADevice",
     {
         "driver": STRING,
-        "attributes": parse_type("map<string,map<string,dyn>>"),
+        "attributes": parse_type("map<string,map<string,any>>"),
         "capacity": parse_type("map<string,map<string,kubernetes.Quantity>>"),
         "allowMultipleAllocations": BOOL,
+    },
+)
+_DOMAIN: Final = Shape(63, 0)
+_NAME: Final = Shape(32, 0)
+_ATTRIBUTE: Final = Shape(64, 0)
+#: The most attributes and capacities of a device.
+_ENTRIES: Final = 32
+_DEVICE_SHAPE: Final = Shape(
+    0,
+    0,
+    {
+        "driver": _DOMAIN,
+        "attributes": Shape(
+            _ENTRIES, 0, keys=_DOMAIN, items=Shape(_ENTRIES, 0, keys=_NAME, items=_ATTRIBUTE, other_fields=_ATTRIBUTE)
+        ),
+        "capacity": Shape(_ENTRIES, 0, keys=_DOMAIN, items=Shape(_ENTRIES, 0, keys=_NAME, items=Shape(0, 0))),
     },
 )
 _HINT = (
@@ -38,7 +55,7 @@ class Selector:
             self._program = Program(expression, {"device": _DEVICE}, Dialect.DEVICES, stored=stored)
         except CompileError as error:
             raise CompileError(f"{error.stage} failed: {error}") from None
-        if not stored and self._program.type not in (BOOL, DYN):
+        if not stored and self._program.type not in (BOOL, ANY):
             raise CompileError(f"must evaluate to bool or the unknown type, not {self._program.type}")
 
     def matches(self, seen: Object, budget: Budget) -> bool:
@@ -61,6 +78,11 @@ def selector_error(expression: str) -> str:
     except CompileError as error:
         return str(error)
     return ""
+
+
+def is_too_costly(expression: str) -> bool:
+    """Return whether a valid selector could exceed the cost limit on the largest device."""
+    return estimate_cost(expression, {"device": _DEVICE}, _DEVICE_SHAPE, Dialect.DEVICES) > CALL_LIMIT
 
 
 @named("map")

@@ -82,3 +82,18 @@ class Budget:
 
     def exhausted(self) -> NoReturn:
         raise OutOfBudget("operation cancelled: actual cost limit exceeded")
+
+
+class StepBudget(Budget):
+    """A view of a budget that counts every charge as steps, for a call whose cost upstream takes to be constant."""
+
+    __slots__ = ("_budget",)
+
+    def __init__(self, budget: Budget) -> None:
+        self._budget = budget
+
+    def spend(self, cost: int) -> None:
+        self._budget.count_steps(cost)
+
+    def count_steps(self, steps: int) -> None:
+        self._budget.count_steps(steps)

@@ -10,11 +10,12 @@ the result.
 
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
+from functools import cache, partial
 from operator import itemgetter
 from typing import Any, NamedTuple
 
 from minik8s.apimachinery.cel.environment import dispatch
-from minik8s.apimachinery.cel.errors import Failure, NoSuchKey
+from minik8s.apimachinery.cel.errors import Budget, Failure, NoSuchKey, StepBudget
 from minik8s.apimachinery.cel.functions import Dispatch
 from minik8s.apimachinery.cel.tree import Call, Comprehension, Constant, ListOf, MapOf, Node, Select, StructOf, Variable
 from minik8s.apimachinery.cel.values import (
@@ -44,6 +45,8 @@ _FAILURE_STEPS = 5
 #: What an iteration of ``all`` and of ``exists`` costs upstream, which reads and tests an accumulator.
 _ITERATION_COSTS = {"_&&_": 3, "_||_": 4}
 _CONVERSIONS = ("bool", "double", "duration", "int", "timestamp", "uint")
+#: Upstream knows the cost of these only if the checker found a single overload, which a ``dyn`` operand may prevent.
+_COSTED_BY_OVERLOAD = ("@in", "_+_", "_<_", "_<=_", "_>_", "_>=_", "bytes", "string")
 _SET_TYPES = (str, int, UInt, float)
 _TYPES = {name: Type(name) for name in {*NAMES.values()}}
 
@@ -196,8 +199,7 @@ class _Builder:
             return (lambda frame: type(value := operand(frame)) in _SET_TYPES and value in members), cost
         if (converted := _literal(node)) is not MISSING:
             return (lambda _: converted), 0
-        # The sum of an empty list has the type that the checker found.
-        table = Dispatch(node.overloads) if node.function == "sum" and node.overloads else dispatch()[node.function]
+        table = _implementations(node)
         pieces = [self.compile(argument) for argument in node.arguments]
         runs = [run for run, _ in pieces]
         cost = 1 + sum(cost for _, cost in pieces)
@@ -356,6 +358,26 @@ class _Builder:
         self._slots = {**self._slots, name: self.size}
         self.size += 1
         return self.size - 1
+
+
+def _implementations(node: Call) -> Dispatch:
+    if node.function == "sum" and node.overloads:  # the sum of an empty list has the type that the checker found
+        return Dispatch(node.overloads)
+    if node.function in _COSTED_BY_OVERLOAD and len(node.overloads) > 1:
+        return _at_unit_cost(node.function)
+    return dispatch()[node.function]
+
+
+@cache
+def _at_unit_cost(function: str) -> Dispatch:
+    """Return a function's implementations, changed to cost one unit and to count the rest of their work as steps."""
+
+    def run(implementation: Callable[..., Any], budget: Budget, *arguments: Any) -> Any:
+        budget.spend(1)
+        return implementation(StepBudget(budget), *arguments)
+
+    overloads = dispatch()[function].overloads
+    return Dispatch(each._replace(run=partial(run, each.run)) if each.metered else each for each in overloads)
 
 
 def _literal(node: Node) -> Any:

@@ -11,7 +11,7 @@ from minik8s.apimachinery.cel.environment import dispatch
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.library.interpolation import Clause, clauses, type_error
 from minik8s.apimachinery.cel.tree import Call, Constant, ListOf, MapOf, Node, children, walk
-from minik8s.apimachinery.cel.types import DYN, OPTIONAL, CelType, generic
+from minik8s.apimachinery.cel.types import ANY, DYN, OPTIONAL, CelType, generic
 from minik8s.apimachinery.patterns import PatternError, validate_pattern
 
 _CONVERSIONS: Final = frozenset(("bool", "bytes", "double", "duration", "dyn", "int", "string", "timestamp", "uint"))
@@ -75,7 +75,7 @@ def _format_issues(node: Call) -> Iterator[Issue]:
 
 
 def _argument_issues(verb: str, node: Node) -> Iterator[Issue]:
-    if node.type != DYN and (error := type_error(verb, node.type.runtime_name)):
+    if node.type not in (DYN, ANY) and (error := type_error(verb, node.type.runtime_name)):
         yield Issue(node.position, error)
     elif isinstance(node, ListOf | MapOf):
         for child in children(node):

@@ -6,7 +6,7 @@ from typing import Any
 
 from minik8s.apimachinery.cel.errors import Budget, EvaluationError
 from minik8s.apimachinery.cel.formatting import format_duration, format_timestamp
-from minik8s.apimachinery.cel.values import Duration, Struct, Timestamp, type_name
+from minik8s.apimachinery.cel.values import Duration, Optional, Struct, Timestamp, type_name
 
 #: The steps of work for each value of a result, which is copied several times.
 _VALUE_STEPS = 10
@@ -15,6 +15,8 @@ _VALUE_STEPS = 10
 def to_json(value: Any, budget: Budget) -> Any:
     """Convert a CEL value to JSON. Raises EvaluationError if it has no JSON form."""
     budget.count_steps(_VALUE_STEPS + (len(value) if isinstance(value, str | bytes) else 0))
+    if isinstance(value, Optional) and value.present:
+        return to_json(value.value, budget)
     if isinstance(value, dict):
         if bad_key := next((key for key in value if not isinstance(key, str)), None):
             raise EvaluationError(f'map key "{bad_key}" is of type {type_name(bad_key)}, not string')

@@ -1,5 +1,6 @@
 """CEL's static types, and the rules by which the type checker unifies them. Upstream: cel-go's ``checker/types.go``."""
 
+import operator
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -25,6 +26,8 @@ class CelType:
     field_type: Callable[[str], CelType | None] | None = field(default=None, compare=False)
     is_escaped: bool = field(default=False, compare=False)
     size: int = field(default=1, compare=False)
+    has_variables: bool = field(default=False, compare=False)
+    """Whether there is a type variable anywhere in the parameters."""
 
     def __str__(self) -> str:
         return f"{self.name}({', '.join(map(str, self.parameters))})" if self.parameters else self.name
@@ -46,6 +49,8 @@ BYTES: Final = CelType("bytes")
 DOUBLE: Final = CelType("double")
 DURATION: Final = CelType("duration")
 DYN: Final = CelType("dyn")
+#: The type of a device's attribute. It fits everywhere as ``dyn`` does, but cannot be iterated over.
+ANY: Final = CelType("any")
 INT: Final = CelType("int")
 NULL: Final = CelType("null")
 STRING: Final = CelType("string")
@@ -63,7 +68,8 @@ def generic(name: str, *parameters: CelType) -> CelType:
     size = 1 + sum(parameter.size for parameter in parameters)
     if size > _MAX_SIZE:
         raise CompileError("expression has a type that is nested too deeply")
-    return CelType(name, parameters, size=size)
+    has_variables = any(parameter.is_variable or parameter.has_variables for parameter in parameters)
+    return CelType(name, parameters, size=size, has_variables=has_variables)
 
 
 def object_type(name: str, fields: Mapping[str, CelType]) -> CelType:
@@ -94,7 +100,7 @@ def most_general(one: CelType, other: CelType) -> CelType:
 
 
 def _is_as_general(one: CelType, other: CelType) -> bool:
-    if one.name == "dyn" or one.is_variable:
+    if one is other or one.name in ("dyn", "any") or one.is_variable:
         return True
     if one.name != other.name:
         return False
@@ -102,11 +108,16 @@ def _is_as_general(one: CelType, other: CelType) -> bool:
 
 
 class Unifier:
-    """The type variables of one expression, with the types that they have been found to stand for."""
+    """The type variables of one expression, with the types that they have been found to stand for.
+
+    A type's parts may be one object many times over, as in the type of ``{x: x}``. Each is visited only once.
+    """
 
     def __init__(self) -> None:
         self._bound: dict[str, CelType] = {}
         self._undo: list[tuple[str, CelType | None]] = []
+        self._assignable: dict[tuple[int, int], bool] = {}
+        """The results for pairs of types with parameters, by their identities, during one call of ``unify``."""
         self._count = 0
 
     def new_variable(self) -> CelType:
@@ -125,17 +136,25 @@ class Unifier:
 
     def resolve(self, kind: CelType, *, final: bool = False) -> CelType:
         """Replace bound variables by their types. With ``final``, the others become ``dyn``."""
+        return self._resolve(kind, final, {})
+
+    def _resolve(self, kind: CelType, final: bool, resolved: dict[int, CelType]) -> CelType:
         while kind.is_variable:
             if kind.name not in self._bound:
                 return DYN if final else kind
             kind = self._bound[kind.name]
-        if not kind.parameters:
+        if not kind.has_variables:
             return kind
-        return generic(kind.name, *(self.resolve(part, final=final) for part in kind.parameters))
+        if id(kind) not in resolved:
+            parts = [self._resolve(part, final, resolved) for part in kind.parameters]
+            is_unchanged = all(map(operator.is_, parts, kind.parameters, strict=True))
+            resolved[id(kind)] = kind if is_unchanged else generic(kind.name, *parts)
+        return resolved[id(kind)]
 
     def unify(self, ones: Sequence[CelType], others: Sequence[CelType]) -> bool:
         """Report whether the types are pairwise assignable. Variables are bound only if they all are."""
         self._undo.clear()
+        self._assignable.clear()
         if self._are_assignable(ones, others):
             return True
         for name, previous in reversed(self._undo):
@@ -160,7 +179,14 @@ class Unifier:
             return True
         if "null" in (one.name, other.name):
             return not other.is_variable and _NOT_NULLABLE.isdisjoint((one.name, other.name))
-        return one.name == other.name and (one.name == "type" or self._are_assignable(one.parameters, other.parameters))
+        if one.name != other.name:
+            return False
+        if one is other or one.name == "type":
+            return True
+        pair = (id(one), id(other))
+        if pair not in self._assignable:
+            self._assignable[pair] = self._are_assignable(one.parameters, other.parameters)
+        return self._assignable[pair]
 
     def _bind(self, variable: CelType, kind: CelType) -> bool:
         """Let a variable stand for ``kind`` too, and report whether it can."""
@@ -177,18 +203,16 @@ class Unifier:
         self._bound[variable.name] = kind
         return True
 
-    def _occurs(self, variable: CelType, kind: CelType, visited: set[str]) -> bool:
-        """Report whether ``kind`` contains the variable. Each other variable is followed only once: with ``A`` bound to
-        ``map(B, B)``, ``B`` to ``map(C, C)`` and so on, there are exponentially many paths.
-        """
-        if not kind.is_variable:
-            return any(self._occurs(variable, part, visited) for part in kind.parameters)
-        if kind == variable:
-            return True
-        if kind.name in visited or kind.name not in self._bound:
+    def _occurs(self, variable: CelType, kind: CelType, visited: set[int]) -> bool:
+        """Report whether ``kind`` contains the variable. ``visited`` has the identities of the types searched so far."""
+        if id(kind) in visited:
             return False
-        visited.add(kind.name)
-        return self._occurs(variable, self._bound[kind.name], visited)
+        visited.add(id(kind))
+        if not kind.is_variable:
+            return kind.has_variables and any(self._occurs(variable, part, visited) for part in kind.parameters)
+        return kind == variable or (
+            kind.name in self._bound and self._occurs(variable, self._bound[kind.name], visited)
+        )
 
 
-_FITS_ALL: Final = (DYN.name, ERROR.name)
+_FITS_ALL: Final = (DYN.name, ANY.name, ERROR.name)

@@ -73,6 +73,27 @@ def test_cost_is_in_upstreams_units(expression: str, cost: int) -> None:
     assert REQUEST_LIMIT - budget.left == cost
 
 
+@pytest.mark.parametrize(
+    ("expression", "kind", "cost"),
+    [
+        ("'a' in v.l", "map<string,list<string>>", 22),
+        ("'a' in v.l", "dyn", 3),
+        ("v.s + v.s", "map<string,string>", 64),
+        ("v.s + v.s", "dyn", 5),
+        ("v.s < v.s", "dyn", 5),
+        ("v.s.lastIndexOf('')", "dyn", 32),
+        ("[v.l].indexOf([])", "dyn", 52),
+        ("isURL(v.s)", "dyn", 3),
+        ("optional.of(v.s) == optional.of(v.s)", "dyn", 36),
+        ("format.uuid().validate(v.s)", "dyn", 561),
+    ],
+)
+def test_cost_depends_on_sizes_only_where_upstreams_does(expression: str, kind: str, cost: int) -> None:
+    budget = Budget()
+    Program(expression, {"v": kind}).evaluate({"v": {"s": "a" * 300, "l": ["b" * 25] * 20}}, budget)
+    assert REQUEST_LIMIT - budget.left == cost
+
+
 def test_one_expression_may_cost_a_million_and_a_request_ten_million() -> None:
     search = Program("s.contains(part)", {"s": "string", "part": "string"})
     affordable = {"s": "a" * 9990, "part": "a" * 10_000}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.apimachinery.cel import Budget, CompileError, EvaluationError, Program
+from minik8s.apimachinery.cel import Budget, CompileError, EvaluationError, Program, types
 from minik8s.apimachinery.cel.schemas import schema_type, view
 from tests.comparisons.cel_expressions import SCHEMA, VALUE
 
@@ -107,3 +107,11 @@ def test_type_that_doubles_through_variables_is_refused_without_being_expanded()
         expression = f"{{}}.all(v{i}, v{i + 1}, {expression})"
     with pytest.raises(CompileError, match="a type that is nested too deeply"):
         program(expression)
+
+
+def test_shared_parts_of_a_large_type_are_not_copied(monkeypatch):
+    built = []
+    monkeypatch.setattr(types, "generic", lambda *parts, build=types.generic: built.append(1) or build(*parts))
+    large = "[{}]" + ".map(x, {x: x})" * 7
+    program(f"{large}.all(x, {large}.all(y, {' && '.join(['x == y'] * 100)}))")
+    assert len(built) < 10_000

@@ -198,6 +198,7 @@ FAILURES = {
     "[].min()": "min called on empty list",
     "'%d'.format([dyn('a')])": "error during formatting: decimal clause can only be used on integers, was given string",
     "'a'.substring(3)": "index out of range: 3",
+    "'%s'.format([dyn({1.5: 1})])": "error during formatting: no formatting function for map key of type double",
 }
 
 

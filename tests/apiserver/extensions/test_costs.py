@@ -51,6 +51,13 @@ def test_cost_of_a_rule_on_list_items_is_multiplied_by_the_list_size() -> None:
     ]
 
 
+def test_fields_beside_additional_properties_count_as_often_as_a_maps_values() -> None:
+    closed = {"type": "object", "properties": {"a": searched(5000)}}
+    assert told(f=closed) == []
+    assert told(f=closed | {"additionalProperties": True, "maxProperties": 10}) == []
+    assert TOO_MUCH in told(f=closed | {"additionalProperties": True})[0][1]
+
+
 def test_total_cost_of_all_rules_is_limited() -> None:
     """The most expensive rules are named, even if each is within its own limit; cheap ones are not."""
     cheap = {"type": "integer", "x-kubernetes-validations": [{"rule": "self > 50 && self < 100"}]}

@@ -63,6 +63,7 @@ def test_resource_claim_request_defaults_to_one_device() -> None:
         ("requests/0/exactly/allocationMode", "Some", 'spec.devices.requests[0].exactly.allocationMode: Unsupported value: "Some": supported values: "All", "ExactCount"'),
         ("requests/0/exactly/selectors", [{"cel": {"expression": "device.size > 1"}}], 'spec.devices.requests[0].exactly.selectors[0].cel.expression: Invalid value: "device.size > 1": compilation failed: ERROR'),
         ("requests/0/exactly/selectors", [{"cel": {"expression": "device.driver"}}], 'spec.devices.requests[0].exactly.selectors[0].cel.expression: Invalid value: "device.driver": must evaluate to bool or the unknown type, not string'),
+        ("requests/0/exactly/selectors", [{"cel": {"expression": "device.attributes.a.b.contains(device.attributes.a.c)"}}], "spec.devices.requests[0].exactly.selectors[0].cel.expression: Forbidden: too complex, exceeds cost limit"),
         ("constraints", [{"matchAttribute": "model"}], 'spec.devices.constraints[0].matchAttribute: Invalid value: "model": a fully qualified name must be a domain and a name separated by a slash'),
         ("constraints", [{"requests": ["two"], "matchAttribute": "a.example/model"}], 'spec.devices.constraints[0].requests[0]: Invalid value: "two": must be the name of a request in the claim'),
         ("config", [{"opaque": {"driver": "a.example", "parameters": [1]}}], 'spec.devices.config[0].opaque.parameters: Invalid value: "<value omitted>": must be a valid JSON object'),

@@ -220,6 +220,10 @@ _EQUALITY_SIZES: Final = {
 }
 
 
+def _url_part(arguments: Arguments) -> CallEstimate:
+    return CallEstimate(ONE, arguments[0].length)
+
+
 def _ip(arguments: Arguments) -> CallEstimate:
     """Estimate the cost of ``ip``: constant on a CIDR, linear when parsing a string."""
     return CallEstimate(ONE) if arguments[0].type.name == "net.CIDR" else _traversal()(arguments)
@@ -248,6 +252,7 @@ _FUNCTIONS: Final[dict[str, _Estimator]] = {
         ("url", "jsonpatch.escapeKey", "lowerAscii", "upperAscii", "substring", "trim"), _traversal(same_size=True)
     ),
     **dict.fromkeys(("cidr", "isIP", "isCIDR", "quantity", "isQuantity", "semver", "isSemver", "format"), _traversal()),
+    **dict.fromkeys(("getScheme", "getHostname", "getHost", "getPort", "getEscapedPath", "getQuery"), _url_part),
     "ip": _ip,
     "ip.isCanonical": _traversal(2),
     "containsIP": _contains_ip,
@@ -277,6 +282,7 @@ _OVERLOADS: Final[dict[str, _Estimator]] = {
     "(string).startsWith(string)": _traversal(index=1),
     "(string).endsWith(string)": _traversal(index=1),
     "@in(A, list<A>)": lambda arguments: CallEstimate(arguments[1].length),
+    "matches(string, string)": _regex_match,
     "(string).matches(string)": _regex_match,
     "(string).contains(string)": _contains,
     "_+_(string, string)": _concatenate,

@@ -1,6 +1,6 @@
 """The AST traversal that sums up an expression's estimated cost."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from dataclasses import replace
 from typing import Any, Final
 
@@ -8,6 +8,7 @@ from minik8s.apimachinery.cel.costs.bounds import EMPTY, MOST, ONE, UNKNOWN, ZER
 from minik8s.apimachinery.cel.costs.calls import estimate_call_cost
 from minik8s.apimachinery.cel.costs.estimates import NO_ESTIMATE, Entries, Estimate, Path, union_entries
 from minik8s.apimachinery.cel.costs.sizes import Shape
+from minik8s.apimachinery.cel.environment import Dialect
 from minik8s.apimachinery.cel.program import Variables, check
 from minik8s.apimachinery.cel.tree import Call, Comprehension, Constant, ListOf, MapOf, Node, Select, StructOf, Variable
 from minik8s.apimachinery.cel.types import OPTIONAL, CelType
@@ -17,24 +18,28 @@ _MAP_CREATE_COST: Final = exactly(30)
 _STRUCT_CREATE_COST: Final = exactly(40)
 
 
-def estimate_cost(expression: str, variables: Variables, schema: Shape) -> int:
+def estimate_cost(expression: str, variables: Variables, schema: Shape, dialect: Dialect = Dialect.BASE) -> int:
     """Return the worst-case cost of a valid CEL expression in upstream's cost units, or ``MOST`` (the largest uint64)
     if it is unbounded.
 
     ``schema`` has the size limits that apply to each of the variables.
     """
-    tree = check(expression, variables, stored=True)
+    tree = check(expression, variables, dialect, stored=True)
     try:
-        return _CostEstimator(schema).estimate(tree).cost.most
+        return _CostEstimator(schema, variables if dialect is Dialect.DEVICES else None).estimate(tree).cost.most
     except RecursionError:
         return MOST
 
 
 class _CostEstimator:
-    """Estimates each kind of AST node, like cel-go's ``coster``."""
+    """Estimates each kind of AST node, like cel-go's ``coster``.
 
-    def __init__(self, schema: Shape) -> None:
+    The schema applies to paths that start with one of ``roots``. For a CRD's rules, upstream applies it to all paths.
+    """
+
+    def __init__(self, schema: Shape, roots: Container[str] | None) -> None:
         self._schema = schema
+        self._roots = roots
         self._locals: dict[str, Estimate] = {}
 
     def estimate(self, node: Node) -> Estimate:
@@ -42,7 +47,8 @@ class _CostEstimator:
 
     def _schema_size(self, path: Path) -> Bounds | None:
         """Return the size bounds that the schema gives the value at ``path``, whose first element is the variable."""
-        limits = self._schema.at(path[1:]) if path else None
+        is_described = path and (self._roots is None or path[0] in self._roots)
+        limits = self._schema.at(path[1:]) if is_described else None
         return None if limits is None else Bounds(0, limits.most)
 
     def _estimate_at(self, node: Node, cost: Bounds = ZERO, *, path: Path = (), size: Bounds | None = None) -> Estimate:

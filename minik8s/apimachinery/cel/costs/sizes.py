@@ -33,6 +33,8 @@ class Shape:
     fields: Mapping[str, Shape] = field(default_factory=dict)
     items: Shape | None = None
     keys: Shape | None = None
+    other_fields: Shape | None = None
+    """The limits of a field that is not in ``fields``. A schema gives none, not even to a map's values."""
 
     def at(self, path: tuple[str, ...]) -> Shape | None:
         """Return the limits at ``path`` (escaped field names, ``@items``, ``@values``, ``@keys``), or None."""
@@ -41,7 +43,7 @@ class Shape:
             if current is None:
                 return None
             children = {"@items": current.items, "@values": current.items, "@keys": current.keys}
-            current = children[name] if name in children else current.fields.get(name)
+            current = children[name] if name in children else current.fields.get(name, current.other_fields)
         return current
 
 

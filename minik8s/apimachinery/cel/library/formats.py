@@ -1,5 +1,6 @@
 """The CEL format library: ``format.dns1123Label().validate(name)`` returns the validation errors, if any."""
 
+import math
 from collections.abc import Callable
 
 from minik8s.apimachinery import names
@@ -15,10 +16,14 @@ _FORMAT = "kubernetes.NamedFormat"
 
 @named(_FORMAT)
 class Format:
-    """A named format. ``problems`` returns the validation errors of a string."""
+    """A named format. ``problems`` returns the validation errors of a string.
 
-    def __init__(self, problems: Callable[[str], list[str]]) -> None:
+    ``pattern_size`` is the length of the regular expression by which upstream prices a validation.
+    """
+
+    def __init__(self, problems: Callable[[str], list[str]], pattern_size: int) -> None:
         self.problems = problems
+        self.pattern_size = pattern_size
 
 
 def _prefix(problems: Callable[[str], list[str]]) -> Callable[[str], list[str]]:
@@ -39,22 +44,19 @@ def _uri(text: str) -> list[str]:
 
 
 _FORMATS = {
-    name: Format(problems)
-    for name, problems in {
-        "dns1123Label": names.dns1123_label,
-        "dns1123Subdomain": names.dns1123_subdomain,
-        "dns1035Label": names.dns1035_label,
-        "qualifiedName": names.qualified_name,
-        "dns1123LabelPrefix": _prefix(names.dns1123_label),
-        "dns1123SubdomainPrefix": _prefix(names.dns1123_subdomain),
-        "dns1035LabelPrefix": _prefix(names.dns1035_label),
-        "labelValue": names.label_value,
-        "uri": _uri,
-        "uuid": _schema("uuid", "does not match the UUID format"),
-        "byte": _schema("byte", "invalid base64"),
-        "date": _schema("date", "invalid date"),
-        "datetime": _schema("datetime", "invalid datetime"),
-    }.items()
+    "dns1123Label": Format(names.dns1123_label, 30),
+    "dns1123Subdomain": Format(names.dns1123_subdomain, 60),
+    "dns1035Label": Format(names.dns1035_label, 30),
+    "qualifiedName": Format(names.qualified_name, 60),
+    "dns1123LabelPrefix": Format(_prefix(names.dns1123_label), 30),
+    "dns1123SubdomainPrefix": Format(_prefix(names.dns1123_subdomain), 60),
+    "dns1035LabelPrefix": Format(_prefix(names.dns1035_label), 30),
+    "labelValue": Format(names.label_value, 40),
+    "uri": Format(_uri, 1103),
+    "uuid": Format(_schema("uuid", "does not match the UUID format"), 70),
+    "byte": Format(_schema("byte", "invalid base64"), 84),
+    "date": Format(_schema("date", "invalid date"), 71),
+    "datetime": Format(_schema("datetime", "invalid datetime"), 71),
 }
 
 for _name, _format in _FORMATS.items():
@@ -69,6 +71,6 @@ def format_by_name(name: str) -> Optional:
 
 @formats(f"({_FORMAT}).validate(string) -> optional_type<list<string>>", metered=True, base_cost=15)
 def validate(budget: Budget, named_format: Format, text: str) -> Optional:
-    budget.spend_scan(len(text) + 1, 8)
+    budget.spend(math.ceil((len(text) + 1) / 10) * math.ceil(named_format.pattern_size / 4))
     problems = named_format.problems(text)
     return Optional(problems) if problems else NONE

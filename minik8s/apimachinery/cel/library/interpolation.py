@@ -142,6 +142,8 @@ def _text_of(budget: Budget, value: Any) -> str:
     if isinstance(value, list):
         return "[" + ", ".join(_nested(budget, item) for item in value) + "]"
     if isinstance(value, dict):
+        if others := {type_name(key) for key in value} - {"string", "bool", "int", "uint"}:
+            raise Failure(f"error during formatting: no formatting function for map key of type {min(others)}")
         pairs = [(_nested(budget, key), _nested(budget, item)) for key, item in value.items()]
         return "{" + ", ".join(f"{key}:{item}" for key, item in sorted(pairs)) + "}"
     if isinstance(value, Type):

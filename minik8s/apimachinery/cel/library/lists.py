@@ -29,8 +29,17 @@ def _is_less(left: Any, right: Any) -> bool:
 
 
 def _charge_scan(budget: Budget, values: list[Any]) -> None:
-    budget.count_steps(len(values))
-    budget.spend(sum(len(value) // 10 if isinstance(value, str | bytes) else 1 for value in checkpointed(values)))
+    budget.spend(_traversal_cost(budget, values))
+
+
+def _traversal_cost(budget: Budget, value: Any) -> int:
+    if isinstance(value, str | bytes):
+        return len(value) // 10
+    if not isinstance(value, list | dict):
+        return 1
+    parts = [*value, *value.values()] if isinstance(value, dict) else value
+    budget.count_steps(len(parts))
+    return sum(_traversal_cost(budget, part) for part in checkpointed(parts))
 
 
 @lists(*(f"(list<{kind}>).isSorted() -> bool" for kind in COMPARABLE), metered=True)

@@ -177,9 +177,14 @@ def _equal_strings(budget: Budget, a: str, b: str) -> bool:
 
 @operators("_==_(A, A) -> bool", metered=True)
 def _equal(budget: Budget, a: Any, b: Any) -> bool:
-    are_sized = isinstance(a, _SIZED) and isinstance(b, _SIZED)
-    budget.spend_scan(min(len(a), len(b)) if are_sized else 1)
+    budget.spend_scan(min(_size(a), _size(b)))
     return equal(budget, a, b)
+
+
+def _size(value: Any) -> int:
+    if isinstance(value, _SIZED):
+        return len(value)
+    return _size(value.value) if type(value) is Optional else 1
 
 
 @operators("_!=_(A, A) -> bool", metered=True)

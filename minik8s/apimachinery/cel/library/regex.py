@@ -19,8 +19,8 @@ _MATCH_STEPS = 10
 def compiled(budget: Budget, text: str, pattern: str) -> Any:
     """Compile a pattern and charge for a match as upstream does, by the product of the text and pattern lengths."""
     text_cost = math.ceil((len(text) + 1) / 10)
-    pattern_cost = max(1, math.ceil(len(pattern) / 4))
-    budget.count_steps(_CALL_STEPS)
+    pattern_cost = math.ceil(len(pattern) / 4)
+    budget.count_steps(_CALL_STEPS if pattern else _CALL_STEPS + text_cost)
     budget.spend(text_cost * pattern_cost)
     return _compile(pattern)
 

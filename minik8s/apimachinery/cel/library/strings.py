@@ -41,9 +41,7 @@ def index_from(budget: Budget, text: str, part: str, start: int) -> int:
 
 @strings("(string).lastIndexOf(string) -> int", metered=True)
 def last_index_of(budget: Budget, text: str, part: str) -> int:
-    if not part:
-        return len(text)
-    return last_index_from(budget, text, part, len(text) - 1) if text else -1
+    return last_index_from(budget, text, part, max(len(text) - 1, 0) if part else len(text))
 
 
 @strings("(string).lastIndexOf(string, int) -> int", metered=True)

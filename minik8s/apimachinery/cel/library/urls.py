@@ -77,7 +77,8 @@ def url(budget: Budget, text: str) -> Url:
 
 @urls("isURL(string) -> bool", metered=True, base_cost=25)
 def is_url(budget: Budget, text: str) -> bool:
-    budget.spend_scan(len(text))
+    budget.spend(1)
+    budget.count_steps(len(text) // 10)
     return not url_error(text)
 
 

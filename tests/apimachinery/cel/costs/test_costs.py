@@ -183,3 +183,11 @@ def test_metadata_name_is_bounded_by_the_maximum_name_length() -> None:
 )
 def test_library_function_costs_match_upstream(expression: str, expected: int) -> None:
     assert cost({"type": "object"}, expression) == expected
+
+
+def test_matches_costs_the_same_as_a_function_and_as_a_method() -> None:
+    assert cost(text(100), "matches(self, '^a+$')") == cost(text(100), "self.matches('^a+$')") == 42
+
+
+def test_part_of_a_url_is_no_longer_than_the_url() -> None:
+    assert cost(text(100), "url(self).getHost().contains('a')") == 82
