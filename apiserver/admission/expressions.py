@@ -195,11 +195,14 @@ class Expression:
         self.text = text
         self.type = DYN
         self.error = ""
+        self.issues = ""
+        """The parser's or the type checker's part of ``error``."""
         self._program: Program | None = None
         try:
             self._program = scope.program(text, dialect, authorizer=authorizer)
         except CompileError as error:
             self.error = f"{error.stage} failed: {error}"
+            self.issues = str(error)
             return
         self.type = self._program.type
         if kinds and self.type not in kinds and not scope.stored:
@@ -216,7 +219,7 @@ class Expression:
         except EvaluationError as error:
             if budget.left < 0:  # an expression that exceeds only its own limit fails like any other
                 raise OutOfBudget(OUT_OF_BUDGET) from None
-            raise EvaluationError(f"expression '{self.text}' resulted in error: {error}") from None
+            raise EvaluationError(f"expression '{self.text}' resulted in error: {error}") from error
 
 
 def patch_expression(mutation: Object, scope: Scope) -> tuple[str, Expression]:

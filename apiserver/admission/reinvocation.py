@@ -26,7 +26,7 @@ class ReinvocationContext:
         reinvocation.
         """
         if self._candidates and self._last_output != orjson.dumps(attributes.obj):
-            self._schedule_candidates()
+            self.schedule_candidates()
 
     def end(self, attributes: Attributes) -> None:
         """End a pass. Remember the object, so that the next pass can tell whether other plugins changed it."""
@@ -41,11 +41,12 @@ class ReinvocationContext:
         """Record a call of ``who``: whether it changed the object, and whether it wants to be reinvoked."""
         if changed:
             attributes.needs_reinvocation = True
-            self._schedule_candidates()
+            self.schedule_candidates()
         if wants_more:
             self._candidates.add(who)
 
-    def _schedule_candidates(self) -> None:
+    def schedule_candidates(self) -> None:
+        """Mark all that were called since the last change, and want it, for reinvocation."""
         self._to_reinvoke |= self._candidates
         self._candidates = set()
 

@@ -9,7 +9,7 @@ from minik8s.apimachinery.apply.shape import DEDUCE, LEAF, Shape, shape_of
 from minik8s.apimachinery.apply.validate import TypedError, check
 from minik8s.apimachinery.cel import Budget, EvaluationError, OutOfBudget
 from minik8s.apimachinery.cel.mutation import to_json, type_name_errors
-from minik8s.apimachinery.cel.values import Struct
+from minik8s.apimachinery.cel.values import Duration, Optional, Struct, Timestamp, UInt, type_name
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import PatchError, json_patch
 from minik8s.apimachinery.schema import Schema
@@ -40,8 +40,8 @@ class Mutation:
         except OutOfBudget:
             raise OutOfBudget(OUT_OF_BUDGET) from None
         try:
-            if path := next(_null_paths(result), None):
-                raise EvaluationError(f"failed to convert patch object to typed object: {path}: null is not allowed")
+            if problem := next(_unconvertible(result), None):
+                raise EvaluationError(f"failed to convert patch object to typed object: {problem}")
             return _apply_configuration(shown, config, schema)
         except EvaluationError as error:
             raise EvaluationError(f"error applying patch: {error}") from None
@@ -104,16 +104,20 @@ def _apply_configuration(obj: Object, config: Object, schema: Schema | None) -> 
     return merged
 
 
-def _null_paths(value: Any, path: str = "") -> Iterator[str]:
-    """Yield the paths of the nulls in an apply configuration, which upstream cannot convert."""
+def _unconvertible(value: Any, path: str = "") -> Iterator[str]:
+    """Yield an error for each value that a JSON patch may have, but that upstream refuses in an apply configuration."""
     if value is None:
-        yield path
+        yield f"{path}: null is not allowed"
+    elif isinstance(value, UInt | bytes | Timestamp | Duration):
+        yield f"{path}: {type_name(value)} is not allowed: convert it to a string or an int"
+    elif isinstance(value, Optional):
+        yield from _unconvertible(value.value, path)
     elif isinstance(value, Struct):
         for name, item in value.items():
-            yield from _null_paths(item, f"{path}.{name}")
+            yield from _unconvertible(item, f"{path}.{name}")
     elif isinstance(value, list | dict):
         for key, item in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from _null_paths(item, f"{path}[{key}]")
+            yield from _unconvertible(item, f"{path}[{key}]")
 
 
 def _atomic_paths(value: Any, shape: Shape, path: str = "") -> Iterator[str]:

@@ -6,7 +6,7 @@ from minik8s.apimachinery.cel import Budget, EvaluationError
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apimachinery.schema import Schema, schema_for, schema_of_kind
+from minik8s.apimachinery.schema import DecodeError, Schema, decode_typed, schema_for, schema_of_kind
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.policies.mutating import MutatingPolicy, Mutation
 from minik8s.apiserver.admission.policies.source import Invocation, PolicySource
@@ -28,16 +28,21 @@ async def dispatch(policies: PolicySource[MutatingPolicy], attributes: Attribute
     failures = [(invocation, invocation.failure) for invocation in invocations if invocation.failure]
     reinvocation = reinvocation_context(attributes, "policies")
     reinvocation.begin(attributes)
+    has_changed = False
     for invocation in invocations:
-        key = _invocation_key(invocation)
-        if invocation.failure or not reinvocation.should_call(attributes, key):
+        if invocation.failure:
             continue
-        outcome = await _MutationRun(policies, invocation, attributes).run()
-        if outcome is not None:
-            failures += [(invocation, reason_text) for reason_text in outcome.failures]
-            reinvocation.record_call(
-                attributes, key, changed=outcome.changed, wants_more=invocation.policy.wants_reinvocation
-            )
+        key = _invocation_key(invocation)
+        run = _MutationRun(policies, invocation, attributes)
+        # The second pass evaluates every policy's match conditions, which may fail on the mutated object.
+        if await run.matches() and reinvocation.should_call(attributes, key):
+            await run.mutate()
+            has_changed |= run.changed
+            wants_more = invocation.policy.wants_reinvocation
+            reinvocation.record_call(attributes, key, changed=run.changed, wants_more=wants_more)
+        failures += [(invocation, reason_text) for reason_text in run.failures]
+    if has_changed:  # unlike a webhook, a policy is also reinvoked after its own change
+        reinvocation.schedule_candidates()
     reinvocation.end(attributes)
     fatal = [
         (invocation, reason_text) for invocation, reason_text in failures if not invocation.policy.ignores_failures
@@ -67,25 +72,29 @@ class _MutationRun:
         self.changed = False
         self.failures: list[str] = []
 
-    async def run(self) -> _MutationRun | None:
-        """Apply the policy's mutations and return self, or None if its match conditions are false."""
+    async def matches(self) -> bool:
+        """Return whether the policy's match conditions hold. An error in them is recorded as a failure."""
         policy = self._invocation.policy
+        if not policy.has_conditions:
+            return True
         values = await self._values()
         try:
-            if not await self._authorizer.resolve(lambda: policy.matches(values)):
-                return None
+            return await self._authorizer.resolve(lambda: policy.matches(values))
         except EvaluationError as error:
             self.failures.append(str(error))
-            return self
+            return False
+
+    async def mutate(self) -> None:
+        """Apply the policy's mutations in order."""
         if self._attributes.obj is None:
-            return self
-        for mutation in policy.mutations:
+            return
+        values = await self._values()
+        for mutation in self._invocation.policy.mutations:
             try:
                 if await self._apply(mutation, values):
                     values = await self._values()
             except EvaluationError as error:
                 self.failures.append(str(error))
-        return self
 
     async def _values(self) -> dict[str, Any]:
         values = await self._policies.values(self._attributes, self._invocation.row)
@@ -111,6 +120,8 @@ class _MutationRun:
                 "attempted to modify the options of a connection, which this cluster does not support: deny the "
                 "request with a validating policy instead, or remove CONNECT from the policy's rules"
             )
+        if not mutation.is_json_patch and row.definition is None:
+            _check_decodes(document, row, attributes.subresource)
         new = await to_storage_version(self._policies.context, row, attributes, document, strict=mutation.is_json_patch)
         if jsonvalue.equal(new, obj):
             return False
@@ -118,6 +129,16 @@ class _MutationRun:
         obj.update(new)
         self.changed = True
         return True
+
+
+def _check_decodes(document: Object, row: Resource, subresource: str) -> None:
+    """Raise EvaluationError for a merged value that only the kind's decoder refuses, such as an invalid quantity."""
+    group, version, kind = kind_of(row, subresource)
+    try:
+        decode_typed(document, row, kind=(group, version, kind))
+    except (DecodeError, StatusError) as error:
+        detail = f"unable to convert unstructured object to {group}/{version}, Kind={kind}: {error}"
+        raise EvaluationError(detail) from None
 
 
 def _schema(row: Resource, subresource: str) -> Schema | None:

@@ -31,7 +31,8 @@ class Variables:
             except OutOfBudget:
                 raise
             except EvaluationError as error:
-                self._results[name] = Failure(f'composited variable "{name}" fails to evaluate: {error}')
+                reason = error.__cause__ or error
+                self._results[name] = Failure(f'composited variable "{name}" fails to evaluate: {reason}')
         result = self._results[name]
         if isinstance(result, Failure):
             raise result.with_traceback(None)
@@ -50,6 +51,7 @@ class Policy:
         scope = scope_of(spec)
         self._variables = {variable["name"]: scope.add_variable(variable) for variable in spec.get("variables") or ()}
         self._conditions = MatchConditions(spec.get("matchConditions") or (), scope)
+        self.has_conditions = bool(spec.get("matchConditions"))
         self.compile(spec, scope)
 
     def compile(self, spec: Object, scope: Scope) -> None:

@@ -18,6 +18,7 @@ from minik8s.apiserver.admission.policies.params import ConfigurationError, endp
 from minik8s.apiserver.admission.policies.policy import Policy
 from minik8s.apiserver.admission.webhooks.objects import versioned_objects
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint
 
 
 class Binding:
@@ -77,16 +78,18 @@ class PolicySource[P: Policy]:
         for policy, bindings in self._bound:
             try:
                 row = await policy.criteria.match(attributes, rows, self._labels_of)
-            except StatusError as error:
+                if row is None:
+                    continue
+                # An unknown kind fails every request that the policy matches, whatever its bindings select.
+                param_endpoint = endpoint_of(self.context, policy.param_kind) if policy.param_kind else None
+            except (StatusError, ConfigurationError) as error:
                 invocations.append(Invocation(policy, None, requested, failure=f"failed to configure policy: {error}"))
-                continue
-            if row is None:
                 continue
             for binding in bindings:
                 try:
                     if await binding.criteria.match(attributes, rows, self._labels_of) is None:
                         continue
-                    selected_params = await self._params(policy, binding, attributes)
+                    selected_params = await self._params(param_endpoint, binding, attributes)
                 except (StatusError, ConfigurationError) as error:
                     invocations.append(
                         Invocation(policy, binding, row, failure=f"failed to configure binding: {error}")
@@ -95,11 +98,8 @@ class PolicySource[P: Policy]:
                 invocations += [Invocation(policy, binding, row, param) for param in selected_params]
         return invocations
 
-    async def _params(self, policy: P, binding: Binding, attributes: Attributes) -> list[Object | None]:
-        if policy.param_kind is None:
-            return [None]
-        endpoint = endpoint_of(self.context, policy.param_kind)
-        if binding.params is None:
+    async def _params(self, endpoint: Endpoint | None, binding: Binding, attributes: Attributes) -> list[Object | None]:
+        if endpoint is None or binding.params is None:
             return [None]
         await endpoint.cacher.wait_for(0)  # a version that a webhook converts is cached only when it is read
         return [*params(endpoint, binding.params, attributes.namespace)]

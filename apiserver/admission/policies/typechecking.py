@@ -1,20 +1,22 @@
 """Type-checks a policy's expressions against the kinds that it matches. Problems become warnings in its status and
 reject nothing.
 
-Only the first ten kinds named without wildcards are considered, and of those only built-in ones. Upstream does this
-asynchronously in the controller manager (``policy/validating/typechecking.go``).
+Only kinds that are named without wildcards are considered. Upstream does this asynchronously in the controller manager
+(``policy/validating/typechecking.go``).
 """
 
-from itertools import product, starmap
+from collections.abc import Iterator
+from itertools import islice
 from typing import Final
 
 from minik8s.apimachinery.cel.schemas import schema_type
 from minik8s.apimachinery.cel.types import DYN, CelType
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.resources import Resource, by_kind, lookup
+from minik8s.apimachinery.resources import Resource, by_kind, served
 from minik8s.apimachinery.schema.definitions import Schema, schema_for
 from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.admission.expressions import Expression, Scope
+from minik8s.apiserver.extensions.version import Version
 from minik8s.util.preemption import checkpoint
 
 _MAX_KINDS: Final = 10
@@ -42,34 +44,49 @@ def _typed_scope(kind: Resource, spec: Object) -> Scope:
     params = None
     if param_kind := spec.get("paramKind"):
         row = by_kind(param_kind["apiVersion"], param_kind["kind"])
-        params = DYN if row is None else _type_of(schema_for(row), row.kind)
-    scope = Scope(stored=False, params=params, obj=_type_of(schema_for(kind), kind.kind))
+        params = DYN if row is None else _type_of(row)
+    scope = Scope(stored=False, params=params, obj=_type_of(kind))
     for variable in spec.get("variables") or ():
         scope.add_variable(variable)
     return scope
 
 
 @expiring_cache(_MAX_KINDS)
-def _type_of(schema: Schema, name: str) -> CelType:
-    return schema_type(json_schema(schema, ()), name) or DYN
+def _type_of(row: Resource) -> CelType:
+    if not isinstance(row.definition, Version):
+        return schema_type(json_schema(schema_for(row), ()), row.kind) or DYN
+    schema = row.definition.structural.openapi(3)
+    metadata = json_schema(schema_for(row).fields["metadata"].schema, ())
+    fields = {**schema.get("properties", {}), "metadata": metadata}
+    return schema_type({**schema, "properties": fields}, row.kind) or DYN
 
 
 def _warning(text: str, scopes: dict[Resource, Scope]) -> str:
-    errors = ((kind, Expression(text, scope).error) for kind, scope in scopes.items())
+    errors = ((kind, Expression(text, scope).issues) for kind, scope in scopes.items())
     return "\n".join(f"{kind.group}/{kind.version}, Kind={kind.kind}: {error}\n" for kind, error in errors if error)
 
 
 def _kinds(spec: Object) -> list[Resource]:
-    """Return the built-in resources that a policy's rules name without wildcards."""
+    """Return the resources that a policy's rules name without wildcards, up to the first rule that names ten."""
     kinds: set[Resource] = set()
     for rule in (spec.get("matchConstraints") or {}).get("resourceRules") or ():
-        groups = rule.get("apiGroups") or ()
-        versions = rule.get("apiVersions") or ()
-        if any("*" in text for text in (*groups, *versions)):
-            continue
-        rows = starmap(lookup, product(groups, versions, rule.get("resources") or ()))
-        kinds.update(row for row in rows if row is not None and row.stored)
-    return sorted(kinds, key=lambda row: (row.group, row.version, row.kind))[:_MAX_KINDS]
+        rows = list(islice(_named_resources(rule), _MAX_KINDS))
+        kinds.update(rows)
+        if len(rows) == _MAX_KINDS:
+            break
+    return sorted(kinds, key=lambda row: (row.group, row.version, row.kind))
+
+
+def _named_resources(rule: Object) -> Iterator[Resource]:
+    """Yield a rule's resources as a REST mapper finds them: also by the singular, and in any group for ``""``."""
+    groups, versions, names = (set(rule.get(key) or ()) for key in ("apiGroups", "apiVersions", "resources"))
+    if any("*" in text for text in (*groups, *versions)):
+        return
+    rows = [row for row in served() if row.version in versions and (row.plural in names or row.singular in names)]
+    for group in sorted(groups):
+        checkpoint()
+        in_group = (row for row in rows if group in ("", row.group))
+        yield from sorted(in_group, key=lambda row: (row.version, row.plural))
 
 
 def json_schema(schema: Schema, above: tuple[Schema, ...]) -> Object:
@@ -79,8 +96,10 @@ def json_schema(schema: Schema, above: tuple[Schema, ...]) -> Object:
     checkpoint()
     if schema.kind in _SCALARS:
         return _SCALARS[schema.kind]
-    if schema in above or schema.kind in ("any", "intstr"):
+    if schema in above or schema.kind == "intstr":
         return _ANY
+    if schema.kind == "any":
+        return {"type": "object"}
     ancestors = (*above, schema)
     if schema.element is not None:
         element = json_schema(schema.element, ancestors)

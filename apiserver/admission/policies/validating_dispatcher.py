@@ -6,19 +6,22 @@ from typing import Any, Final
 import orjson
 
 from minik8s.apimachinery.errors import StatusError
+from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.policies.source import Binding, PolicySource
 from minik8s.apiserver.admission.policies.validating import Denial, ValidatingPolicy
 
-#: The audit annotation that records a failed validation.
+#: The audit annotation that records the failed validations.
 _FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"
+_MAX_AUDITED: Final = 50
 _CODES: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
 
 
 async def validate(policies: PolicySource[ValidatingPolicy], attributes: Attributes) -> None:
     """Evaluate all matching policies, add their warnings to the response, and raise the first denial."""
     refusals: list[tuple[str, Denial]] = []
+    audited: list[Object] = []
     values_by_version: dict[Resource, dict[str, Any]] = {}
     for policy, binding, row, param, failure in await policies.invocations(attributes):
         if failure or binding is None:
@@ -30,6 +33,10 @@ async def validate(policies: PolicySource[ValidatingPolicy], attributes: Attribu
         evaluate = partial(policy.evaluate, {**values_by_version[row], "params": param})
         denials, annotations = await policies.context.authorizer.resolve(evaluate)
         refusals += _apply_actions(policy, binding, denials, annotations, attributes)
+        if "Audit" in binding.actions:
+            audited += [_audit_entry(policy, binding, denial) for denial in denials if not denial.is_unconditional]
+    if audited:
+        attributes.annotations.setdefault(_FAILURE, orjson.dumps(audited[:_MAX_AUDITED]).decode())
     if refusals:
         raise _denial_error(attributes, *refusals[0])
 
@@ -51,9 +58,6 @@ def _apply_actions(
     denials = [denial for denial in denials if not denial.is_unconditional]
     if "Warn" in binding.actions:
         attributes.warnings += [f"Validation failed for {source}: {denial.message}" for denial in denials]
-    if "Audit" in binding.actions:
-        for denial in denials:
-            attributes.annotations.setdefault(_FAILURE, _audit_value(policy, binding, denial))
     for key, value in annotations.items():
         existing = attributes.annotations.get(key)
         # With parameters, or several bindings, there may be several values.
@@ -63,13 +67,12 @@ def _apply_actions(
     return [(source, denial) for denial in rejecting]
 
 
-def _audit_value(policy: ValidatingPolicy, binding: Binding, denial: Denial) -> str:
-    """Return the audit annotation's value for a failed validation."""
-    failure = {
+def _audit_entry(policy: ValidatingPolicy, binding: Binding, denial: Denial) -> Object:
+    """Return a failed validation's entry in the audit annotation."""
+    return {
         "message": denial.message, "policy": policy.name, "binding": binding.name, "expressionIndex": denial.place,
         "validationActions": binding.actions,
     }  # fmt: skip
-    return orjson.dumps([failure]).decode()
 
 
 def _denial_error(attributes: Attributes, source: str, denial: Denial) -> StatusError:

@@ -199,3 +199,30 @@ async def test_mutating_policy_that_does_not_compile_is_rejected_on_write(api: A
     assert causes["mutations[0].jsonPatch.expression"].endswith("must evaluate to list(JSONPatch) but got list(dyn)")
     assert causes["mutations[2].applyConfiguration.expression"].endswith("must evaluate to Object but got string")
     assert "undeclared reference to 'Other' (in container '')" in causes["mutations[4].applyConfiguration.expression"]
+
+
+async def test_policy_is_reinvoked_after_its_own_change(api: Api, configure: Configure, namespace: str) -> None:
+    appended = "has(object.data) ? Object{data: {'a': object.data.a + 'x'}} : Object{}"
+    await configure(apply(appended), reinvocationPolicy="IfNeeded")
+    assert (await api.create(_maps(namespace), _map(a="")))["data"] == {"a": "xx"}
+
+
+async def test_match_conditions_also_see_the_mutated_object(api: Api, configure: Configure, namespace: str) -> None:
+    condition = {"name": "old", "expression": "!has(object.data) || object.data.a == 'old'"}
+    removed = "has(object.data) ? [JSONPatch{op: 'remove', path: '/data/a'}] : []"
+    await configure(patch(removed), matchConditions=[condition])
+    refused = await api.create(_maps(namespace), _map(a="old", b="2"), code=403)
+    assert refused["message"].endswith("resulted in error: no such key: a")
+
+
+async def test_values_that_upstream_cannot_merge_fail_their_mutation_alone(
+    api: Api, configure: Configure, namespace: str
+) -> None:
+    values = ("b'a'", "timestamp(0)", "duration('1h')", "optional.none()", "optional.of('kept')")
+    labels = [f"Object{{metadata: Object.metadata{{annotations: {{'a{i}': {v}}}}}}}" for i, v in enumerate(values)]
+    overhead = "Object{spec: Object.spec{overhead: {'cpu': 'much'}}}"
+    priority = "Object{spec: Object.spec{activeDeadlineSeconds: 1u}}"
+    await configure(*map(apply, (*labels, overhead, priority)), failurePolicy="Ignore")
+    made = await api.create(f"/api/v1/namespaces/{namespace}/pods", pod("p"))
+    assert made["metadata"]["annotations"] == {"a4": "kept"}
+    assert made["spec"].keys().isdisjoint(("overhead", "activeDeadlineSeconds"))

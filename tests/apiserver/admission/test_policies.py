@@ -173,9 +173,7 @@ async def test_policy_status_reports_type_checking_warnings(api: Api, namespace:
     assert made["status"]["observedGeneration"] == 1
     (warning,) = made["status"]["typeChecking"]["expressionWarnings"]
     assert warning["fieldRef"] == "spec.validations[1].expression"
-    assert warning["warning"].startswith(
-        "apps/v1, Kind=Deployment: compilation failed: ERROR: <input>:1:7: undefined field 'replicas'"
-    )
+    assert warning["warning"].startswith("apps/v1, Kind=Deployment: ERROR: <input>:1:7: undefined field 'replicas'")
     status_path = f"{path}/{namespace}/status"
     await api.call("PUT", status_path, made)
     warning["fieldRef"] = "spec.validations[1"
@@ -183,3 +181,25 @@ async def test_policy_status_reports_type_checking_warnings(api: Api, namespace:
     mended = await api.patch(f"{path}/{namespace}", {"spec": {"validations": validations[:1]}})
     assert mended["status"] == {"observedGeneration": 2, "typeChecking": {}}
     await api.call("DELETE", f"{path}/{namespace}")
+
+
+async def test_unknown_parameter_kind_denies_what_no_binding_selects(
+    api: Api, configure: Configure, namespace: str
+) -> None:
+    constraints = {
+        "resourceRules": [_EVERYTHING], "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+    }  # fmt: skip
+    name = await configure(
+        paramKind={"apiVersion": "example.com/v1", "kind": "Gone"},
+        matchConstraints=constraints,
+        binding={"matchResources": {"objectSelector": {"matchLabels": {"no": "object"}}}},
+    )
+    refused = await api.create(_maps(namespace), {"metadata": {"name": "a"}}, code=422)
+    assert f"Policy '{name}' denied request: failed to configure policy: failed to find resource" in refused["message"]
+
+
+async def test_failed_variable_is_reported_without_its_text(api: Api, configure: Configure, namespace: str) -> None:
+    validation = {"expression": "object.metadata.name == 'mark' || variables.a == 1"}
+    await configure(validation, variables=[{"name": "a", "expression": "object.nope"}])
+    refused = await api.create(_maps(namespace), {"metadata": {"name": "a"}}, code=422)
+    assert refused["message"].endswith('composited variable "a" fails to evaluate: no such key: nope')

@@ -183,7 +183,7 @@ async def test_admission_policy_failures_and_annotations_are_audited(server: Api
     rule = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
     spec = {
         "matchConstraints": {"resourceRules": [rule]},
-        "validations": [{"expression": "true"}, {"expression": "has(object.data)", "message": "empty"}],
+        "validations": [{"expression": "true"}, *[{"expression": "has(object.data)", "message": "empty"}] * 2],
         "auditAnnotations": [{"key": "who", "valueExpression": "'made by ' + request.userInfo.username"}],
     }
     await api.create(f"{group}policies", {"metadata": {"name": "noted"}, "spec": spec})
@@ -202,9 +202,10 @@ async def test_admission_policy_failures_and_annotations_are_audited(server: Api
             "message": "empty",
             "policy": "noted",
             "binding": "bound",
-            "expressionIndex": 1,
+            "expressionIndex": index,
             "validationActions": ["Audit"],
         }
+        for index in (1, 2)
     ]
 
 
