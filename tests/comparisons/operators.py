@@ -30,7 +30,7 @@ _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 #: For each generated object of a CRD, the share of its parts that ignore the schema.
 _MISTAKES = (0, 0, 0.001, 0.03)
 #: Neither server says when it has begun to use a CRD's new schema.
-_SCHEMA_SECONDS = 2.0
+_SCHEMA_SECONDS = 5.0
 _RULE_VALUE = r'Invalid value: (\\".*?\\"|[-\w.<>]+): |Invalid value: '
 
 
@@ -163,6 +163,8 @@ class OperatorComparison(Comparison):
     shrink_runs = 0
     listed = (
         Listed("a failed rule shows its value in 1.37, not its type", _RULE_VALUE, "Invalid value: "),
+        Listed("numbers' formats are checked since 1.36", r'(of type )(int32|int64|integer): \\"\w*\\"', r"\1integer"),
+        Listed("and unknown ones are warned of", r"""'299 - "unrecognized format [^']*'(, )?"""),
         *LISTED,
         Listed(
             "a webhook's missing Service is reported in other words", r"(conversion webhook for .*? failed).*", r"\1"

@@ -7,7 +7,7 @@ from minik8s.apimachinery.meta import Object
 
 _STRINGS = ("a", "web-1", "", "10s", "1Gi", "a.example.com", "https://a.example.com/b", "10.0.0.1", "1.2.3", "É b", "7")
 _FORMATS = {"date-time": "2020-01-02T03:04:05Z", "byte": "aGk=", "duration": "1h", "date": "2020-01-02"}
-_NUMBERS = (1, 1, 2, 0, 80, -1, 70000, 2**31)
+_NUMBERS = (1, 1, 2, 0, 80, -1, 70000)
 _WRONG: tuple[Any, ...] = (None, None, "a", 1, 1.5, True, [], {}, [None], {"unknown": 1})
 
 

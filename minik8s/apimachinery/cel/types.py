@@ -204,7 +204,7 @@ class Unifier:
         return True
 
     def _occurs(self, variable: CelType, kind: CelType, visited: set[int]) -> bool:
-        """Report whether ``kind`` contains the variable. ``visited`` has the identities of the types searched so far."""
+        """Report whether ``kind`` contains the variable. ``visited`` has the ids of the types searched so far."""
         if id(kind) in visited:
             return False
         visited.add(id(kind))
