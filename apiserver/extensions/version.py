@@ -49,6 +49,9 @@ class Version:
     def schema(self) -> Schema:
         return self.structural.node
 
+    def json_schema(self) -> Object:
+        return self.structural.openapi(3)
+
     def decode(self, value: Object) -> tuple[Object, list[str]]:
         """Return a pruned copy of a client's object and the paths of unknown fields. Only the metadata is type-checked
         here.

@@ -15,6 +15,9 @@ class Definition(Protocol):
     def schema(self) -> Any:
         """The ``schema.Schema`` of the kind's objects."""
 
+    def json_schema(self) -> dict[str, Any]:
+        """Return the schema as OpenAPI v3 publishes it."""
+
     def decode(self, value: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
         """Return the object in its stored form, and the paths of its unknown fields."""
 

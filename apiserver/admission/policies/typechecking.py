@@ -16,7 +16,6 @@ from minik8s.apimachinery.resources import Resource, by_kind, served
 from minik8s.apimachinery.schema.definitions import Schema, schema_for
 from minik8s.apimachinery.stringcache import expiring_cache
 from minik8s.apiserver.admission.expressions import Expression, Scope
-from minik8s.apiserver.extensions.version import Version
 from minik8s.util.preemption import checkpoint
 
 _MAX_KINDS: Final = 10
@@ -53,9 +52,9 @@ def _typed_scope(kind: Resource, spec: Object) -> Scope:
 
 @expiring_cache(_MAX_KINDS)
 def _type_of(row: Resource) -> CelType:
-    if not isinstance(row.definition, Version):
+    if row.definition is None:
         return schema_type(json_schema(schema_for(row), ()), row.kind) or DYN
-    schema = row.definition.structural.openapi(3)
+    schema = row.definition.json_schema()
     metadata = json_schema(schema_for(row).fields["metadata"].schema, ())
     fields = {**schema.get("properties", {}), "metadata": metadata}
     return schema_type({**schema, "properties": fields}, row.kind) or DYN
