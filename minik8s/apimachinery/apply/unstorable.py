@@ -16,6 +16,9 @@ from minik8s.apimachinery.apply.shape import KEYED, LEAF, STRUCT, Shape
 from minik8s.apimachinery.schema.definitions import Field, Schema
 from minik8s.util.preemption import checkpoint
 
+#: A strategic merge patch may drop the map that has this key, with all the lists in it.
+_DIRECTIVE = "$patch"
+
 
 def unstorable_lists(sent: Any, shape: Shape, *, is_echo: bool = False) -> FieldSet:
     """Return the lists in an object or a merge patch that do not survive upstream's storage as they were sent.
@@ -24,6 +27,8 @@ def unstorable_lists(sent: Any, shape: Shape, *, is_echo: bool = False) -> Field
     """
     checkpoint()
     found: FieldSet = {}
+    if type(sent) is dict and sent.get(_DIRECTIVE) == "delete":
+        return found
     if shape.kind == STRUCT and type(sent) is dict and shape.schema is not None:
         for name, value in sent.items():
             if type(value) in (dict, list) and (field := shape.schema.fields.get(name)):
@@ -49,7 +54,7 @@ def _is_unstorable(value: Any, schema: Schema, is_echo: bool, *, in_list: bool) 
         return in_list and type(value) is str and not _is_canonical(value)
     if schema.kind == "list" and type(value) is list and schema.element is not None:
         return any(_is_unstorable(item, schema.element, is_echo, in_list=True) for item in value)
-    if type(value) is not dict:
+    if type(value) is not dict or _DIRECTIVE in value:
         return False
     if schema.kind == "map" and schema.element is not None:
         return any(_is_unstorable(item, schema.element, is_echo, in_list=in_list) for item in value.values())

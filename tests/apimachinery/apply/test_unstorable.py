@@ -29,6 +29,8 @@ def _selector(**selector):
         ("Role", {"rules": [{"verbs": ["get"], "resourceNames": None}]}, []),
         ("CSINode", {"spec": {"drivers": []}}, []),
         ("LimitRange", _limits("1024Mi"), [".spec.limits"]),
+        ("LimitRange", {"spec": {"limits": [], "$patch": "delete"}}, []),
+        ("NetworkPolicy", {"spec": {"ingress": [{"ports": [], "$patch": "replace"}]}}, []),
         ("LimitRange", _limits("1Gi"), []),
         ("NetworkPolicy", {"spec": {"ingress": []}}, []),
         ("NetworkPolicy", _selector(matchLabels={}), []),
