@@ -11,7 +11,7 @@ inputs:
   registry_image: {description: The image that has the registry's program, default: "registry:2"}
   registry_name: {description: The registry's host name, default: kind-registry}
   registry_port: {description: The registry's port, default: "5000"}
-  registry_enable_delete: {description: No effect; clients may always delete from the registry, default: "false"}
+  registry_enable_delete: {description: Let clients delete from the registry, default: "false"}
   cache_key: {description: Keep downloaded image layers between runs under this key, default: ""}
   version: {description: The release of kind that the kind command reports, default: ""}
   wait: {description: No effect; the action always waits until the nodes are Ready, default: ""}

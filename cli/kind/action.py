@@ -16,6 +16,7 @@ from minik8s.cli.kind import commands
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import distribution
 from minik8s.cluster.operations.lifecycle import releases
+from minik8s.cluster.planning.localregistry import Registry
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import root
 from minik8s.util.host import programs
@@ -41,7 +42,7 @@ def run(_: Options) -> list[str]:
         _install_kubectl(inputs["kubectl_version"] or VERSION)
     if inputs["install_only"] not in ("", "false"):
         return []
-    registry = prepare_registry(inputs) if inputs["registry"] == "true" else ""
+    registry = prepare_registry(inputs) if inputs["registry"] == "true" else None
     options = commands.CreateClusterOptions()
     options.name = inputs["cluster_name"] or "chart-testing"
     options.image = inputs["node_image"]
@@ -87,8 +88,8 @@ def _install_kubectl(version: str) -> None:
     _append("GITHUB_PATH", str(releases.download(version, ["kubectl"], Progress())))
 
 
-def prepare_registry(inputs: dict[str, str]) -> str:
-    """Give this machine the program and the name of the cluster's registry, and return its address."""
+def prepare_registry(inputs: dict[str, str]) -> Registry:
+    """Give this machine the program and the name of the cluster's registry."""
     name = inputs["registry_name"]
     port = inputs["registry_port"]
     address = f"{name}:{port}"
@@ -102,7 +103,7 @@ def prepare_registry(inputs: dict[str, str]) -> str:
         hosts.parent.mkdir(parents=True, exist_ok=True)
         hosts.write_text(f'server = "http://127.0.0.1:{port}"\n')
     _append("GITHUB_OUTPUT", f"LOCAL_REGISTRY={address}")
-    return address
+    return Registry(name, int(port), allows_deletion=inputs["registry_enable_delete"] == "true")
 
 
 def _copy_registry_program(image: str) -> None:

@@ -16,6 +16,7 @@ class Options:
     program: str = flag("", "path of Distribution's program", required=True)
     root_dir: str = flag("", "directory of its configuration and contents", required=True)
     port: int = flag(5000, "port on 127.0.0.1")
+    refuse_deletion: bool = flag(False, "do not let clients delete manifests and blobs")
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -25,7 +26,7 @@ def main(argv: list[str] | None = None) -> int:
     config = {
         "version": "0.1",
         "log": {"level": "warn"},
-        "storage": {"filesystem": {"rootdirectory": str(root)}, "delete": {"enabled": True}},
+        "storage": {"filesystem": {"rootdirectory": str(root)}, "delete": {"enabled": not options.refuse_deletion}},
         "http": {"addr": f"127.0.0.1:{options.port}", "secret": os.urandom(16).hex()},
         "validation": {"disabled": True},  # or an image with foreign layers is refused
     }

@@ -16,6 +16,7 @@ import yaml
 from minik8s.cli import root
 from minik8s.cli.kind import action, commands
 from minik8s.cluster import ClusterError
+from minik8s.cluster.planning.localregistry import Registry
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from tests.conftest import REPOSITORY
@@ -164,13 +165,14 @@ def test_action_prepares_a_stock_runner_and_its_registry(tmp_path, monkeypatch):
         patch.setattr(action, "_POLICY_NAMESPACE", tmp_path / "minik8s")
         patch.setattr(action, "_run", lambda *command, stdin="": ran.append(" ".join(command)))
         action.prepare_machine()
-        action.prepare_registry(INPUTS)
+        registry = action.prepare_registry(INPUTS)
     assert ran[1].endswith(" uidmap iptables")
     assert ran[2] == "sudo -n sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
     assert ran[3] == f"sudo -n mkdir {tmp_path}/minik8s"
     assert ran[4].endswith("-- registry:2")
     assert ran[5].startswith("docker cp --follow-link mk8s-registry-")
     assert Path("GITHUB_OUTPUT").read_text() == "LOCAL_REGISTRY=kind-registry:5000\n"
+    assert registry == Registry("kind-registry", 5000, allows_deletion=False)
 
 
 def test_action_exports_a_command_that_reports_the_pinned_release(kind, monkeypatch):

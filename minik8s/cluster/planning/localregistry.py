@@ -1,14 +1,27 @@
 """Adds the registry of ``mk8s up --registry`` to a plan, and says which clusters cannot have one."""
 
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from minik8s.cluster.planning.parts import REST, Plan, Process
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.planning.upstream import selection
+from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import REGISTRY, Spec
 from minik8s.cluster.state.variants import Bridged
+
+
+@dataclass(frozen=True)
+class Registry:
+    """The registry that the action's inputs ask for."""
+
+    host: str
+    port: int
+    allows_deletion: bool
+
+    def settings(self) -> ClusterConfig:
+        return ClusterConfig(registry=True, registry_host=self.host, registry_refuses_deletion=not self.allows_deletion)
 
 
 def add_to_plan(plan: Plan, spec: Spec, home: Home) -> None:
@@ -21,6 +34,8 @@ def add_to_plan(plan: Plan, spec: Spec, home: Home) -> None:
         if process.module == "minik8s.kubelet" and isinstance(spec.network, Bridged):
             plan.processes[number] = replace(process, flags=(*process.flags, *relay))
     flags = flags_of(program=spec.config.registry_program, root_dir=home.path / REGISTRY, port=port)
+    if spec.config.registry_refuses_deletion:
+        flags = (*flags, "--refuse-deletion")
     plan.processes.append(Process(REGISTRY, "minik8s.addons.registry", flags, REST, f"http://127.0.0.1:{port}/v2/"))
 
 

@@ -114,6 +114,8 @@ class ClusterConfig(_Sparse):
     registry: bool = False
     #: The host in that registry's name. Any other must lead to 127.0.0.1 on this machine.
     registry_host: str = "localhost"
+    #: That registry refuses deletions, as the action's does by default.
+    registry_refuses_deletion: bool = False
     #: The path of Distribution's program, as the last ``up`` found it.
     registry_program: str = ""
 

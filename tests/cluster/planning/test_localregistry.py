@@ -1,13 +1,19 @@
 """Which clusters may have a registry. ``tests/e2e/test_registry.py`` runs one."""
 
+import json
+
 import pytest
 
+from minik8s.addons import registry
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import distribution
 from minik8s.cluster.host.networking import ports
+from minik8s.cluster.planning import localregistry
+from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.supervisor import allocation, provision
 from minik8s.cluster.state.config import ClusterConfig
+from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 
 
@@ -41,3 +47,18 @@ def test_a_registry_keeps_its_port_although_a_stopped_copy_has_the_same(monkeypa
     spec = Spec("shop", ports={"registry": 5111}, config=ClusterConfig(registry=True))
     allocation._allocate_port(spec, "registry", 5111, None, set(), {5111}, Progress(quiet=True))
     assert spec.registry_address == "localhost:5111"
+
+
+@pytest.mark.parametrize("allows_deletion", [False, True])
+def test_the_actions_registry_allows_deletion_only_if_asked(allows_deletion, tmp_path, monkeypatch):
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    home = Home("shop")
+    home.create()
+    config = localregistry.Registry("kind-registry", 5000, allows_deletion).settings()
+    config.registry_program = "/bin/registry"
+    plan = Plan()
+    localregistry.add_to_plan(plan, Spec("shop", ports={"registry": 5000}, config=config), home)
+    monkeypatch.setattr(registry.os, "execve", lambda *_: None)
+    registry.main(list(plan.processes[-1].flags))
+    written = json.loads((home.path / "registry/config.json").read_text())
+    assert written["storage"]["delete"] == {"enabled": allows_deletion}

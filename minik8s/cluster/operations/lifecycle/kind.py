@@ -13,6 +13,7 @@ from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile
 from minik8s.cluster.planning.config import loader, settings
 from minik8s.cluster.planning.config.schema import Cluster, Node
+from minik8s.cluster.planning.localregistry import Registry
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.state import inventory
@@ -50,8 +51,10 @@ class KindCluster(ClusterConfigFile):
         self._has_image = bool(self._version)
         self._folder = Path.cwd()  # kind resolves a relative hostPath from there
 
-    def create(self, progress: Progress, *, provider: str = "", registry: str = "", retain: bool = False) -> Home:
-        """Start the cluster. If that fails remove it, unless ``retain``. Its ``registry`` gets that ``host:port``."""
+    def create(
+        self, progress: Progress, *, provider: str = "", registry: Registry | None = None, retain: bool = False
+    ) -> Home:
+        """Start the cluster. If that fails remove it, unless ``retain``."""
         home = _home(self.name)
         home.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # Or the second of two commands could fail, and remove the first one's cluster.
@@ -59,12 +62,9 @@ class KindCluster(ClusterConfigFile):
             if home.exists() or inventory.has_data(home):
                 raise ClusterError(f'node(s) already exist for a cluster with the name "{self.name}", in {home.path}')
             config = ClusterConfig(kind={"name": self.name, "directory": home.name, "host-paths": "node"})
-            host, _, port = registry.rpartition(":")
+            options = UpOptions(home.name, provider=provider or None, config=config)
             if registry:
-                config |= ClusterConfig(registry=True, registry_host=host)
-            options = UpOptions(
-                home.name, provider=provider or None, config=config, registry_port=int(port) if port else None
-            )
+                options = replace(options, config=config | registry.settings(), registry_port=registry.port)
             try:
                 if orchestrator := placement.choose(options, None, progress):
                     up(replace(options, provider=orchestrator.provider), progress, self)
