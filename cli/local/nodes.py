@@ -61,7 +61,8 @@ def shell(home: Home, options: NodeShellOptions) -> int:
     if "service-account" in options.given and not options.service_account:  # as from a script's unset variable
         raise ClusterError("--service-account is empty: write NAMESPACE/NAME, or leave it out to be the administrator")
     node = options.node.removeprefix("node/")
-    return nodeshell.enter(provider_of(home), node, options.program, options.service_account)
+    provider = provider_of(home)
+    return nodeshell.enter(provider, provider.nodes, node, options.program, options.service_account)
 
 
 class NodeAddOptions(NameOptions, ListPhasesFlags):

@@ -374,7 +374,7 @@ class Cluster:
             command, variables = self._mk8s()
             flags = [f"--name={self.home.name}", *([f"--service-account={account}"] if account else [])]
             return [*command, "node", "shell", node, *flags, "--"], variables
-        config = self._background.run(shell.configuration(provider, node, account, self.namespace))
+        config = self._background.run(shell.configuration(provider, provider.nodes, node, account, self.namespace))
         return [], sandbox.enter(namespaces, node, config, self.environment)
 
     @contextlib.contextmanager

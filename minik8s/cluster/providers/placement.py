@@ -16,8 +16,8 @@ from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import registry
 from minik8s.cluster.state import selection
-from minik8s.cluster.state.clone import CLONE_VARIABLE
-from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE
+from minik8s.cluster.state.home import Home, clusters
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Compose
 from minik8s.util.host import system
@@ -59,6 +59,12 @@ def requested(options: UpOptions, stored: Spec | None) -> Orchestrator | None:
 def found_in(home: Home) -> Orchestrator | None:
     """Choose by the cluster's files, without its spec, which may be damaged."""
     return _compose() if (home.path / "compose").is_dir() or home.clone else None
+
+
+def all_homes() -> list[Home]:
+    """Return the clusters in ``$MK8S_HOME``, and the running one of this clone's ``docker compose``, by name."""
+    names = {home.name for home in clusters()} | ({COMPOSE} if selection.clone_kubeconfig() else set())
+    return [Home(name) for name in sorted(names)]
 
 
 def needs_compose(options: UpOptions) -> bool:

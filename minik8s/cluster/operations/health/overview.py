@@ -4,10 +4,10 @@ from dataclasses import dataclass, field
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.podowners import with_pod_owners
+from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.registry import provider_of
-from minik8s.cluster.state import inventory, selection
-from minik8s.cluster.state.clone import COMPOSE
-from minik8s.cluster.state.home import Home, clusters
+from minik8s.cluster.state import inventory
+from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.variants import Rootless
 
 
@@ -25,9 +25,7 @@ class Summary:
 
 
 def summaries() -> list[Summary]:
-    """Summarize the clusters in ``$MK8S_HOME``, and the running one of this clone's ``docker compose``."""
-    names = {home.name for home in clusters()} | ({COMPOSE} if selection.clone_kubeconfig() else set())
-    return [_summary(Home(name)) for name in sorted(names)]
+    return [_summary(home) for home in placement.all_homes()]
 
 
 def _summary(home: Home) -> Summary:

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.incluster import InCluster
-from minik8s.cluster.providers.interface import Provider
+from minik8s.cluster.providers.interface import Handle, Nodes
 from minik8s.cluster.state.environment import refusing_kubeconfig
 from minik8s.kubeclient import ApiError, Client, Config
 from minik8s.kubeclient.config.kubeconfigfile import ConfigError
@@ -18,38 +18,40 @@ _TOKEN_SECONDS = 365 * 24 * 3600
 _NO_CREDENTIALS = "a worker has no administrator's credentials: use a machine of the control plane"
 
 
-def enter(provider: Provider, node: str, command: list[str], account: str = "") -> int:
+def enter(cluster: Handle, nodes: Nodes, node: str, command: list[str], account: str = "") -> int:
     """Run a command or a shell on a node, as :meth:`Nodes.enter` does. ``account`` is ``NAMESPACE/NAME``."""
-    require_node(provider, node)
+    require_node(cluster, node)
     try:
-        config = asyncio.run(configuration(provider, node, account))
+        config = asyncio.run(configuration(cluster, nodes, node, account))
     except ConfigError as error:
-        raise ClusterError(f"{error}; to write the cluster's kubeconfigs again: {provider.start_command}") from None
-    return provider.nodes.enter(node, command, config)
+        raise ClusterError(f"{error}; to write the cluster's kubeconfigs again: {cluster.start_command}") from None
+    return nodes.enter(node, command, config)
 
 
-def require_node(provider: Provider, node: str) -> None:
+def require_node(cluster: Handle, node: str) -> None:
     """Raise ClusterError unless the cluster runs, and has this node on this machine."""
-    name = provider.home.name
-    if node not in provider.spec.node_names:
-        known = ", ".join(provider.spec.node_names) or "none at all"
+    name = cluster.home.name
+    if node not in cluster.spec.node_names:
+        known = ", ".join(cluster.spec.node_names) or "none at all"
         raise ClusterError(f"cluster {name} has no node {node} on this machine, but {known}")
-    if not provider.is_running():
-        raise ClusterError(f"cluster {name} does not run: {provider.start_command}")
+    if not cluster.is_running():
+        raise ClusterError(f"cluster {name} does not run: {cluster.start_command}")
 
 
-async def configuration(provider: Provider, node: str, account: str, namespace: str = "default") -> InCluster:
+async def configuration(
+    cluster: Handle, nodes: Nodes, node: str, account: str, namespace: str = "default"
+) -> InCluster:
     """Return the configuration of a program on a node, or without one on this machine. Raises ClusterError.
 
     The program is the service ``account``, or else the administrator in ``namespace``. The latter needs no API call,
     because a broken cluster is repaired from a node's shell.
     """
-    if not provider.spec.role.runs_control_plane:
+    if not cluster.spec.role.runs_control_plane:
         if account:
             raise ClusterError(_NO_CREDENTIALS)
-        return replace(provider.nodes.network(node), kubeconfig=refusing_kubeconfig(_NO_CREDENTIALS).decode())
-    admin = Config.from_kubeconfig(str(provider.kubeconfig))
-    network = provider.nodes.network(node) if node else InCluster(admin.server)
+        return replace(nodes.network(node), kubeconfig=refusing_kubeconfig(_NO_CREDENTIALS).decode())
+    admin = Config.from_kubeconfig(str(cluster.kubeconfig))
+    network = nodes.network(node) if node else InCluster(admin.server)
     user = {"client-certificate-data": _encoded(admin.cert), "client-key-data": _encoded(admin.key)}
     files = {}
     if account:
@@ -58,18 +60,18 @@ async def configuration(provider: Provider, node: str, account: str, namespace: 
         namespace, name = account.split("/")
         user = {"token": await _token(admin, namespace, name)}
         files = {"token": user["token"], "ca.crt": admin.ca.decode(), "namespace": namespace}
-    context = f"mk8s-{provider.home.name}"
-    cluster = {"server": network.server, "certificate-authority-data": _encoded(admin.ca)}
+    context = f"mk8s-{cluster.home.name}"
+    endpoint = {"server": network.server, "certificate-authority-data": _encoded(admin.ca)}
     kubeconfig = {
         "apiVersion": "v1",
         "kind": "Config",
         "current-context": context,
-        "clusters": [{"name": context, "cluster": cluster}],
+        "clusters": [{"name": context, "cluster": endpoint}],
         "users": [{"name": context, "user": user}],
         "contexts": [{"name": context, "context": {"cluster": context, "user": context, "namespace": namespace}}],
     }
     config = replace(network, namespace=namespace, kubeconfig=json.dumps(kubeconfig), account=files)
-    return replace(config, machine_kubeconfig=str(provider.user_kubeconfig))
+    return replace(config, machine_kubeconfig=str(cluster.user_kubeconfig))
 
 
 async def _token(admin: Config, namespace: str, name: str) -> str:
