@@ -148,6 +148,7 @@ HARMLESS = {
         NewReplicaSetAvailable NoConflicts NodeHasNoDiskPressure NodeHasSufficientMemory NodeHasSufficientPID NodeReady
         ParsedGroupVersions Passed PodCompleted ReadyForNewScale ResourcesDiscovered Succeeded SucceededGetScale
         SucceededRescale Success SuccessCriteriaMet SuccessPolicy SufficientPods ValidMetricFound""",
+    "it says where the machine reaches a load balancer": "StandInPort",
     "it reports a step of normal work": """
         Created DeletedLoadBalancer DeletingLoadBalancer DeploymentResumed DeploymentRollback Drained
         EnsuredLoadBalancer EnsuringLoadBalancer ExternalTrafficPolicy FileSystemResizeSuccessful FoundNewReplicaSet
