@@ -109,6 +109,8 @@ def type_name(schema):
         return ", ".join(f"`{choice}`" for choice in choices if choice != "")
     if schema["type"] == "array":
         return f"list of {type_name(schema['items'])}"
+    if schema.get("format") == "duration":
+        return "duration"
     return "map" if schema["type"] == "object" else schema["type"]
 
 
@@ -119,6 +121,8 @@ def cluster_file():
         rows = ["| Field | Type | Default |", "|---|---|---|"]
         for field, about in model["properties"].items():
             default = about.get("default") if "$ref" not in about else None
+            if about.get("format") == "duration":  # the model holds seconds
+                default = f"{default / 3600:g}h"
             shown = "required" if field in model.get("required", ()) else f"`{default}`" if default else ""
             rows.append(f"| `{field}` | {type_name(about)} | {shown} |")
         sections[name] = "\n".join(rows)

@@ -13,6 +13,7 @@ from minik8s.cli.resource import manifests
 from minik8s.cli.util.errors import CliError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config import loader
+from minik8s.cluster.planning.config.schema import Cluster
 from tests.docs import reference
 from tests.docs.output import Example
 from tests.week import week_modules
@@ -123,3 +124,12 @@ def test_readme_gives_the_size_of_the_core():
 def test_the_changelogs_newest_version_is_the_packages():
     version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
     assert re.search(r"(?m)^## (\d\S*)", (ROOT / "CHANGELOG.md").read_text())[1] == version
+
+
+def test_the_cluster_file_accepts_the_durations_that_its_reference_gives_as_defaults():
+    shown = dict(re.findall(r"`(\w+)` \| duration \| `(\w+)`", reference.cluster_file()))
+    written = {
+        "certificateValidityPeriod": shown["certificateValidityPeriod"],
+        "snapshots": {"interval": shown["interval"]},
+    }
+    assert Cluster.model_validate(written).model_dump() == Cluster().model_dump()

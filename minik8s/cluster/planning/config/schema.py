@@ -95,7 +95,11 @@ Key = Annotated[str, _checked(names.qualified_name)]
 Value = Annotated[str, _checked(names.label_value)]
 _Integer = Annotated[int, BeforeValidator(_not_boolean)]
 Port = Annotated[_Integer, Field(ge=1, le=65535)]
-Validity = Annotated[float, BeforeValidator(lambda text: parse_seconds(str(text))), Field(ge=10)]
+Validity = Annotated[
+    float,
+    BeforeValidator(lambda text: parse_seconds(str(text))),
+    Field(ge=10, json_schema_extra={"format": "duration"}),
+]
 Flags = dict[Annotated[str, AfterValidator(_flag_name)], Annotated[str, BeforeValidator(_flag_value)]]
 
 
