@@ -253,3 +253,9 @@ def test_the_manual_counts_the_exercises():
     rows = re.findall(r"(?m)^\| (Use|Repair|Build) \| (\d+) \|", (ROOT / "docs/user/learn.md").read_text())
     tracks = [exercise.track.capitalize() for exercise in find(BUILT_IN)]
     assert rows == [(track, str(tracks.count(track))) for track in ("Use", "Repair", "Build")]
+
+
+def test_build_exercises_suggest_no_kubectl_which_the_course_does_not_provide():
+    texts = {path.parent.name: path.read_text() for path in (BUILT_IN / "build").glob("*/exercise.yaml")}
+    assert texts
+    assert [name for name, text in texts.items() if re.search(r"(?m)^ +kubectl ", text)] == []

@@ -76,7 +76,7 @@ explanation: |
 
       mk8s kill etcd-0 etcd-1 etcd-2
       mk8s logs etcd-0 | grep leader
-      kubectl get nodes
+      mk8s get nodes
 reading:
   - https://raft.github.io/raft.pdf
   - etcd_raft/raft/core.py

@@ -55,9 +55,9 @@ explanation: |
   its promise with two members of three, and refuse to with one:
 
       mk8s pause etcd-2
-      kubectl create configmap two-of-three
+      mk8s create configmap two-of-three
       mk8s pause etcd-1
-      kubectl create configmap one-of-three --request-timeout=5s
+      mk8s create configmap one-of-three --request-timeout=5s
       mk8s resume etcd-1 etcd-2
 reading:
   - https://raft.github.io/raft.pdf

@@ -60,9 +60,9 @@ explanation: |
 
   The course's cluster now runs your controller, under every Deployment:
 
-      kubectl scale deployment web --replicas=5
-      kubectl delete pods -l app=web --wait=false
-      kubectl get pods --watch
+      mk8s scale deployment web --replicas=5
+      mk8s delete pods -l app=web --wait=false
+      mk8s get pods --watch
 reading:
   - https://kubernetes.io/docs/concepts/architecture/controller/
   - controllers/util/expectations.py

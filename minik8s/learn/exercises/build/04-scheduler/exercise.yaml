@@ -63,7 +63,7 @@ explanation: |
   The course's cluster now schedules with your plugin. Read your reason for
   refusing a pod, and trace another. The trace shows each node's total score:
 
-      kubectl describe pod giant
+      mk8s describe pod giant
       mk8s trace -f scheduler/pod.yaml
 
   Your part of it is called NodeResourcesFit. To see it, use that trace's ID:

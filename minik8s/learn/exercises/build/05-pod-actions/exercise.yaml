@@ -74,8 +74,8 @@ explanation: |
   Both nodes of the course's cluster now run on your decisions. Make the pod
   patient hang again, and watch its RESTARTS go up:
 
-      kubectl exec patient -- visit localhost:8080/hang
-      kubectl get pod patient --watch
+      mk8s exec patient -- visit localhost:8080/hang
+      mk8s get pod patient --watch
 reading:
   - https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/
   - kubelet/kuberuntime/manager.py

@@ -66,7 +66,7 @@ explanation: |
 
   Your rules are now in the kernel of both nodes. Use them, and read them:
 
-      kubectl exec client -- visit backend
+      mk8s exec client -- visit backend
       mk8s node shell node-1 -- iptables-save -t nat | grep KUBE-SEP
 reading:
   - https://kubernetes.io/docs/reference/networking/virtual-ips/
