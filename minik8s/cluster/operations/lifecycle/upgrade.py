@@ -44,21 +44,30 @@ def upgrade(home: Home, progress: Progress, timeout: float, *, dry_run: bool = F
         journal = Journal(home, UPGRADE, f"mk8s upgrade --name {home.name}")
         replace_components = partial(provider.in_network, lambda: provider_of(home).upgrade(progress, timeout))
         phases = [
-            _preparation(provider, journal, progress),
+            _announced(_preparation(provider, journal, progress), provider, progress),
             Phase("components", "replace the components, one at a time", replace_components),
             *_follow_ups(provider, progress),
             *(_verification(provider.spec, journal, progress) if verifies else ()),
         ]
-        runner.run(phases, journal, progress, dry_run=dry_run, checks=[partial(_check, provider, progress)])
+        runner.run(phases, journal, progress, dry_run=dry_run, checks=[partial(_check, provider)])
 
 
-def _check(provider: Handle, progress: Progress) -> None:
+def _check(provider: Handle) -> None:
     if not provider.is_running():
         raise ClusterError(f"cluster {provider.home.name} is not running: {provider.start_command} starts this version")
     if full_disk := disk.problem(provider.home):  # new processes could not start
         raise ClusterError(f"nothing was upgraded: {full_disk}")
-    running = " and ".join(provider.running_releases()) or "none"
-    progress.done(f"cluster {provider.home.name} goes from minik8s {running} to {RELEASE}")
+
+
+def _announced(first: Phase, provider: Handle, progress: Progress) -> Phase:
+    """Have the first phase name both releases, since no check can refuse the upgrade by then."""
+
+    def run() -> None:
+        running = " and ".join(provider.running_releases()) or "none"
+        progress.done(f"cluster {provider.home.name} goes from minik8s {running} to {RELEASE}")
+        first.run()
+
+    return replace(first, run=run)
 
 
 def _preparation(provider: Lifecycle, journal: Journal, progress: Progress) -> Phase:
