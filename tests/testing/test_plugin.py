@@ -75,7 +75,8 @@ def test_plugin_does_not_interfere_with_a_projects_own_cluster_fixture(tmp_path:
         "    assert cluster == 'theirs'\n"
         "    ours = {name for name in sys.modules if name.startswith('minik8s.')}\n"
         "    ours -= {'minik8s.pytestversion', 'minik8s.simulation', 'minik8s.simulation.plugin'}\n"
-        "    assert ours == {'minik8s.testing', 'minik8s.testing.clients', 'minik8s.testing.plugin'}\n"
+        "    ours -= {'minik8s.testing.clients', 'minik8s.testing.timeouts'}\n"
+        "    assert ours == {'minik8s.testing', 'minik8s.testing.plugin'}\n"
     )
     done = run([*PYTEST, "--cluster", "theirs"], tmp_path)
     assert "1 passed" in done.stdout, done.stdout + done.stderr
