@@ -11,10 +11,11 @@ import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
+import grpc
 import pytest
 
 from minik8s.kubelet.cri import connect
@@ -56,9 +57,19 @@ RUNTIMES = (
 )
 
 
+@cache
+def _start_grpc_threads() -> grpc.Channel:
+    """Start gRPC's threads in the present network, with a channel that keeps them alive and never connects.
+
+    They open the connections of every later test in this process, and stay in the network in which they began.
+    """
+    return grpc.insecure_channel("unix:/nonexistent")
+
+
 @pytest.fixture
 def own_network() -> Iterator[None]:
     """Run the test in a private, temporary network namespace."""
+    _start_grpc_threads()
     before = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     syscalls.unshare(syscalls.CLONE_NEWNET)
     try:
