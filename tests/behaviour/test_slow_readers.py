@@ -185,9 +185,11 @@ def delay(position: int, size: int) -> float:
 def test_all_data_arrives(cluster: Cluster, routes: dict[str, Route]) -> None:
     sizes = dict.fromkeys(routes, SIZE)
     copy = ("cp", "--no-preserve", "-c", "server", f"source:{source.FILE.relative_to('/')}", "/proc/self/fd/1")
-    for client in ("kubectl", "mk8s"):
+    # Over a WebSocket, kubectl 1.33 discards what arrives before it has set up its streams, and tar writes at once.
+    for client in ("spdy", "mk8s"):
         routes[f"cp-{client}"] = lambda *_, client=client: output(cluster, client, *copy)
         sizes[f"cp-{client}"] = SIZE
+    for client in ("kubectl", "mk8s"):
         routes[f"logs-{client}"] = lambda *_, client=client: output(cluster, client, "logs", "source", "-c", "log")
         sizes[f"logs-{client}"] = LOG_SIZE
 
