@@ -22,7 +22,7 @@ _MAX_INTEGER_LENGTH = 20
 _SLICE_CHARACTERS = 1 << 20
 _NO_BLANKS = str.maketrans("", "", " \t\r\n")
 #: What JSON has outside its strings.
-_STRUCTURE = re.compile(r"(?:[][{},:0-9eE+.-]++|true|false|null)*+")
+_STRUCTURE = re.compile(r"[][{},:0-9eE+.-]*+(?:(?:true|false|null)[][{},:0-9eE+.-]*+)*+")
 
 
 class _NotJSON(Exception):
