@@ -560,10 +560,9 @@ REAL = {
         {"dnsPolicy": "None", "dnsConfig": {"nameservers": ["127.0.0.1"]}}, {"dnsPolicy": "ClusterFirst"}),
     "name_not_resolved": Edit("pod/web", "use the name db", lambda host: [server(), caller(host)], "bd", "db"),
     "pod_name_not_resolved": Edit(
-        "pod/web", "clusterIP: None",
-        lambda spec: [service("db", "db", 8080) | {"spec": {"selector": {"app": "db"}, "ports": [{"port": 8080}], **spec}},
-                      pod("db", serving("0.0.0.0"), {"hostname": "one", "subdomain": "db"}), caller("one.db:8080")], {},
-                      {"clusterIP": "None"}),
+        "pod/web", "or correct the name",
+        lambda name: [server(clusterIP="None")[0], pod("db", serving("0.0.0.0"), {"hostname": "one", "subdomain": "db"}),
+                      caller(f"{name}.db:8080")], "two", "one"),
     "stale_address": Edit("pod/web", "Use a Service's name", lambda host: [server(), caller(host)], "10.96.0.254:80", "db"),
     "calls_localhost": Edit("pod/web", "such as db:80", lambda host: [server(), caller(host)], "localhost:8080", "db:80"),
     "no_such_port": Edit("pod/web", "Connect to port 80", lambda host: [server(), caller(host)], "db:8080", "db:80"),

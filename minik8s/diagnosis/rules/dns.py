@@ -83,17 +83,15 @@ def _suggests_namesake(call: Call, wanted: Ref | None) -> bool:
 
 
 @cause("{reason}", hop="dns", proximate=True)
-@says("{is_plain:if}{it.host} does not resolve: only a headless Service gives its pods names")
 @says("{is_unready:if}{it.host} does not resolve: a pod has a name only while it is ready")
 @says("{it.host} does not resolve: no pod of the Service has that hostname and subdomain")
 @shows("the hostnames that resolve are {known}")
-@advises("{is_plain:if}Create the Service again with clusterIP: None.")
 @advises(
     "{is_unready:if}Get the pod ready. If pods must find each other before that, set publishNotReadyAddresses: true."
 )
 @advises("Set the StatefulSet's serviceName, or the pod's subdomain, to {obj:name}; or correct the name.")
 def pod_name_not_resolved(it: Call) -> Seen:
-    """A name of the form POD.SERVICE has no record."""
+    """A name of the form POD.SERVICE has no record. As with CoreDNS, the Service need not be headless for one."""
     if not (it.resolved and (hostname := it.resolved[0].hostname)):
         return
     service = it.resolved[1]
@@ -101,9 +99,7 @@ def pod_name_not_resolved(it: Call) -> Seen:
     ready = [each for each in listed if network.is_ready(each)]
     known = sorted(each.get("hostname") or re.sub("[.:]", "-", each["addresses"][0]) for each in ready)
     weight = firm_if(it.is_certain)
-    if not network.is_headless(service):
-        yield seen(weight, obj=service, field="spec.clusterIP", reason="ServiceNotHeadless", is_plain=True)
-    elif hostname not in known:
+    if hostname not in known:
         is_unready = any(each.get("hostname") == hostname for each in listed)
         yield seen(weight, obj=service, reason="NameNotResolved", is_unready=is_unready, known=known)
 
