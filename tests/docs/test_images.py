@@ -38,15 +38,16 @@ def layers(user):
     [pytest.param("buildah", marks=pytest.mark.binary("buildah")), pytest.param("docker", marks=pytest.mark.docker)],
 )
 def test_a_dockerfile_is_built_run_and_edited(builder):
+    list_images = f"{builder} images --quiet --all 2>/dev/null"  # Buildah's warnings begin with the time
     with project(builder) as user:
         follow(user, *section("Build your project into the cluster"), section("Run it")[0])
         await_answer(user, "Hello")
         first_layers = layers(user)
-        first_images = user.run(f"{builder} images --quiet --all").split()
+        first_images = user.run(list_images).split()
         follow(user, *section("Roll out an edit"))
         await_answer(user, "Welcome")
         eventually(lambda: layers(user) == first_layers, "the old layer is gone", 120)
-        assert set(user.run(f"{builder} images --quiet --all").split()) > set(first_images), "the user's images stay"
+        assert set(user.run(list_images).split()) > set(first_images), "the user's images stay"
         if builder == "buildah":
             assert "copying 0 of 4 layers" in user.run("mk8s image load shop:1")
 
