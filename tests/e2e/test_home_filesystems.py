@@ -1,6 +1,7 @@
-"""Images are pulled, built and run wherever the home directory lies. Where they cannot, ``doctor`` and ``up`` say so."""
+"""Images are pulled, built and run wherever the home directory lies. Where they cannot, ``up`` refuses to start."""
 
 import contextlib
+import json
 import shutil
 import sys
 import tempfile
@@ -73,10 +74,31 @@ def test_pulled_and_built_images_run_without_advice(kind, user):
         assert not list(home.rglob(".mk8s-check-*"))
 
 
+def test_an_oom_kill_says_that_written_files_count_where_they_are_kept_in_memory():
+    with at_home_on("overlayfs", "root") as cluster:
+        cluster.up()
+        container = {"name": "writer", "resources": {"limits": {"memory": "16Mi"}}}
+        overrides = ("--override-type=strategic", "--overrides", json.dumps({"spec": {"containers": [container]}}))
+        write = ("dd", "if=/dev/zero", "of=/large", "bs=1M", "count=64")
+        cluster.mk8s("run", "writer", "--restart=Never", "--image=mk8s.local/host", *overrides, "--", *write)
+        cluster.kubectl("wait", "pod/writer", "--for=jsonpath={.status.phase}=Failed", "--timeout=120s")
+        ended = cluster.kubectl("get", "pod", "writer", "-o=jsonpath={.status.containerStatuses[0].state.terminated}")
+        assert json.loads(ended)["reason"] == "OOMKilled"
+        assert "write to an emptyDir" in json.loads(ended)["message"]
+
+
 @pytest.mark.binary("bindfs")
-def test_doctor_and_up_say_that_a_file_system_keeps_no_owners():
+def test_a_file_system_without_owners_gets_a_new_cluster_only_on_request(monkeypatch):
     with at_home_on("fuse-without-owners", "root") as cluster:
-        for done in (cluster.mk8s("doctor"), cluster.up()):
+        refused = cluster.mk8s("up", "--name", cluster.name, check=False)
+        assert refused.returncode == 1 and "MK8S_ALLOW_UNSUPPORTED=1" in refused.stderr
+        assert not cluster.home.path.exists()
+        diagnosed = cluster.mk8s("doctor", check=False)
+        with monkeypatch.context() as allowed:
+            allowed.setenv("MK8S_ALLOW_UNSUPPORTED", "1")
+            created = cluster.up()
+        cluster.mk8s("down", "--name", cluster.name)
+        for done in (refused, diagnosed, created, cluster.up()):
             assert "failed (files do not keep their owners)" in done.stdout + done.stderr
             assert "set MK8S_HOME to a directory on ext4" in done.stdout + done.stderr
 
@@ -86,5 +108,5 @@ def test_doctor_and_up_say_that_a_file_system_keeps_no_owners():
 )
 def test_doctor_tries_with_the_ids_of_a_plain_users_nodes(kind, report):
     with at_home_on(kind, "nobody") as cluster:
-        assert report in " ".join(cluster.mk8s("doctor").stdout.split())
+        assert report in " ".join(cluster.mk8s("doctor", check=False).stdout.split())
         assert list(cluster.parent.parent.iterdir()) == []

@@ -23,6 +23,11 @@ from minik8s.util.host import statefile, trees
 logger = logging.getLogger(__name__)
 
 _SYNC_SECONDS = 1.0
+#: For a container whose writable layer is on the tmpfs ``scratch`` (see ``shim/rootfs.py``).
+_WRITES_COUNT = (
+    "on this node's file system, the files that a container writes count as its memory: "
+    "write to an emptyDir, or put MK8S_HOME on ext4, XFS or Btrfs"
+)
 
 
 @dataclass(slots=True)
@@ -158,7 +163,7 @@ class Records:
         record.exit_code = int(code)
         record.oom_killed = oom == "1"
         record.finished_at = int(finished_at)
-        record.message = message
+        record.message = _WRITES_COUNT if record.oom_killed and (directory / "scratch").exists() else message
         record.reason = reason(record)
 
     def user(self, id: str) -> criapi.ContainerUser | None:

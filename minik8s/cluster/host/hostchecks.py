@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, unsupported
 from minik8s.cluster.host import (
     cgroupchecks,
     criruntime,
@@ -325,7 +325,10 @@ def _image_storage(host: Host) -> Finding | None:
     condition = f"a trial image in {found.directory} failed ({found.reason})"
     fix = f"set {found.variable} to a directory on ext4, XFS or Btrfs; in a container, on a volume"
     brief = f"images in {found.directory} may not run"
-    return Finding(condition, "images that are stored there may not run", fix, brief=brief)
+    is_refused = not (unsupported.is_allowed() or (host.home and host.home.is_marked()))
+    if is_refused:
+        fix += f"\n       or, to start all the same, set {unsupported.VARIABLE}=1"
+    return Finding(condition, "images that are stored there may not run", fix, is_refused, brief=brief)
 
 
 def _runs_images(host: Host) -> bool:
@@ -505,7 +508,7 @@ CHECKS = (
     ),
     Check("inotify", lambda host: host.has_nodes, _inotify),
     Check("home", lambda host: host.has_nodes, _home),
-    Check("image storage", _runs_images, _image_storage),
+    Check("image storage", _runs_images, _image_storage, is_required=True),
     Check("firewall", lambda host: True, _firewall, is_required=True),
     Check("resolver", lambda host: host.has_nodes, _resolver),
     Check("proxy", _has_proxy, _proxy),
