@@ -5,9 +5,9 @@ The reads of older files that must stay beside their subject have the mark ``# s
 
 from minik8s.kubelet.criapi import Container, PodSandbox
 
-#: On each sandbox since the release after 0.7.0.
+#: On each sandbox since 0.8.0.
 SANDBOX_ANNOTATIONS = {"minik8s.io/sandbox.format": "2"}
-#: On each container since the release after 0.7.0.
+#: On each container since 0.8.0.
 CONTAINER_ANNOTATIONS = {"minik8s.io/container.memoryLimited": "true"}
 
 
