@@ -115,7 +115,7 @@ class IngressController:
 
     def find(self, method: bytes, host: bytes, url: bytes, head: Head) -> Backend | RouteAction | None:
         """Return the backend or action for a request, or None if no rule matches. Raises :class:`routes.BadPath`."""
-        rule = self._routes.find(host, url)
+        rule = self._routes.find(host, url, head.secure)
         if isinstance(rule, IngressRule):
             return rule.action(method, host, url, head)
         return self.backends.get(rule) if rule is not None else None

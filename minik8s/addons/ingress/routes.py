@@ -86,6 +86,9 @@ class Routes[T]:
         self._default = default
         self._cache: dict[tuple[bytes, bytes], T | None] = {}
 
+    def copy(self) -> Routes[T]:
+        return Routes(dict(self._hosts), self._default)
+
     def replace(self, hosts: Iterable[bytes], other: Routes[T], *, with_default: bool) -> None:
         """Take over what ``other`` has, or lacks, for these hosts."""
         for host in hosts:

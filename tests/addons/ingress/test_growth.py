@@ -71,7 +71,7 @@ class Cluster:
 
     def ingress_state(self):
         def leaf(host, url):
-            found = self.ingress._routes.find(host.encode(), url)
+            found = self.ingress._routes.find(host.encode(), url, secure=False)
             return (found.target, found.settings.refusals) if isinstance(found, IngressRule) else found
 
         certificates = self.ingress._certificates

@@ -14,7 +14,6 @@ from minik8s.addons.ingress.heads import Head
 from minik8s.addons.ingress.routes import Target
 
 _NOT_SERVED = DirectResponse(503, "the Ingress for this path is not served; its events say why")
-_OTHER_SCHEME = DirectResponse(404, "the annotations of the Ingress for this path leave out this scheme")
 _PREFLIGHT = DirectResponse(204, "")
 _FORBIDDEN = DirectResponse(403, "this address is not allowed")
 _WITHOUT_CREDENTIALS = (HeaderChanges(gone=frozenset((b"authorization",))),)
@@ -48,8 +47,6 @@ class IngressRule:
         settings = self.settings
         if settings.refusals or (settings.auth and not self.passwords):
             return RouteAction(None, _NOT_SERVED, host, url)
-        if ("https" if head.secure else "http") not in settings.schemes:
-            return RouteAction(None, _OTHER_SCHEME, host, url)
         request = Request(method, host, url, head)
         cors = settings.cors_policy.changes(request.headers.get(b"origin", b"").strip()) if settings.cors_policy else ()
         if cors and method == b"OPTIONS":

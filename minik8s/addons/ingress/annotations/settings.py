@@ -76,7 +76,7 @@ class Settings:
     @property
     def is_plain(self) -> bool:
         """Whether requests are forwarded as if there were no annotations."""
-        return self == Settings(warnings=self.warnings)
+        return self == Settings(schemes=self.schemes, warnings=self.warnings)
 
     def add_unsupported(
         self, annotations: Mapping[str, str], unread: list[str], stand_in: str, where: str = ""
@@ -168,7 +168,7 @@ def _read_traefik_schemes(annotations: Mapping[str, str], unread: set[str], sett
         if name.lower() == TRAEFIK[0] + "router.entrypoints" and (schemes := unsupported.schemes_of(value)):
             settings.schemes &= schemes
             unread.remove(name)
-        elif name.lower() == TRAEFIK[0] + "router.tls" and parse_bool(value.strip()):
+        elif name.lower() == TRAEFIK[0] + "router.tls" and value.lower() in ("", "true"):  # any other value is false
             settings.schemes -= {"http"}
             unread.remove(name)
 

@@ -6,7 +6,7 @@ list, as in nginx: the longest path comes first, and the first match wins.
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -21,6 +21,7 @@ from minik8s.addons.ingress.routes import Conflict, PathTest, Routes, Target
 from minik8s.apimachinery.meta import Object
 
 Leaf = Target | IngressRule
+_SCHEMES = ("http", "https")
 
 
 @dataclass
@@ -105,11 +106,42 @@ def tls_hosts(all_served: Iterable[Served]) -> set[bytes]:
     return hosts - {b""}
 
 
-def build(all_served: Sequence[Served], site: Site) -> tuple[Routes[Leaf], list[Conflict]]:
-    """Build the routing table. Further reasons not to serve an Ingress are added to its ``settings.refusals``.
+class Tables(NamedTuple):
+    """The routing table of each scheme. As in Traefik, an Ingress does not exist in a scheme that it leaves out."""
+
+    http: Routes[Leaf]
+    https: Routes[Leaf]
+
+    def find(self, host: bytes, url: bytes, secure: bool) -> Leaf | None:
+        """Raises :class:`routes.BadPath`."""
+        return (self.https if secure else self.http).find(host, url)
+
+    def replace(self, hosts: Collection[bytes], other: Tables, *, with_default: bool) -> None:
+        """Take over what ``other`` has, or lacks, for these hosts."""
+        for own, others in zip(self, other, strict=True):
+            own.replace(hosts, others, with_default=with_default)
+
+
+def build(all_served: Sequence[Served], site: Site) -> tuple[Tables, list[Conflict]]:
+    """Build the routing tables. Further reasons not to serve an Ingress are added to its ``settings.refusals``.
 
     A refused Ingress keeps its paths, which answer 503: otherwise they would fall to a rule without its protection.
     """
+    # In ingress-nginx a canary only shares the paths of other Ingresses.
+    with_paths = [served for served in all_served if not (served.stand_in == "nginx" and _is_canary(served.ingress))]
+    for paths in _paths_by_host(with_paths).values():
+        _refuse_bad_patterns(paths)
+    _refuse_closed_hosts(all_served)
+
+    plain, secure = ([served for served in with_paths if scheme in served.settings.schemes] for scheme in _SCHEMES)
+    http, conflicts = _build_table(plain, site)
+    if len(plain) == len(secure) == len(with_paths):
+        return Tables(http, http.copy()), conflicts
+    https, secure_conflicts = _build_table(secure, site)
+    return Tables(http, https), list(dict.fromkeys(conflicts + secure_conflicts))
+
+
+def _build_table(all_served: Sequence[Served], site: Site) -> tuple[Routes[Leaf], list[Conflict]]:
     by_identity = {id(served.ingress): served for served in all_served}  # a dict cannot be a key itself
 
     def is_nginx(ingress: Object) -> bool:
@@ -118,14 +150,8 @@ def build(all_served: Sequence[Served], site: Site) -> tuple[Routes[Leaf], list[
     def leaf(ingress: Object, backend: Object, path: str) -> Leaf:
         return _leaf(by_identity[id(ingress)], backend, path, site)
 
-    # In ingress-nginx a canary only shares the paths of other Ingresses.
-    with_paths = (s.ingress for s in all_served if not (is_nginx(s.ingress) and _is_canary(s.ingress)))
-    ingresses = sorted(routes.by_age(with_paths), key=_is_canary)
+    ingresses = sorted(routes.by_age(served.ingress for served in all_served), key=_is_canary)
     by_host = _paths_by_host(by_identity[id(ingress)] for ingress in ingresses)
-    for paths in by_host.values():
-        _refuse_bad_patterns(paths)
-    _refuse_closed_hosts(all_served)
-
     conflicts: list[Conflict] = []
     ordered: dict[bytes, list[tuple[PathTest, Leaf]]] = {}
     for host, paths in by_host.items():

@@ -51,7 +51,7 @@ class Table:
         return made
 
     def find(self, method: bytes, host: bytes, url: bytes, head: Head) -> RouteAction:
-        found = self._routes.find(host, url)
+        found = self._routes.find(host, url, head.secure)
         if isinstance(found, IngressRule):
             return found.action(method, host, url, head)
         return RouteAction(found and self._backend(found), NO_ROUTE, host, url)

@@ -167,6 +167,9 @@ def test_redirect_names_the_https_port_only_if_the_client_named_the_http_port() 
         ({"entrypoints": "websecure"}, "traefik", ("404", "web /")),
         ({"entrypoints": "web, websecure"}, "traefik", ("web /", "web /")),
         ({"entrypoints": "web,websecure", "tls": "true"}, "traefik", ("404", "web /")),
+        ({"tls": ""}, "traefik", ("404", "web /")),
+        ({"tls": "TRUE"}, "traefik", ("404", "web /")),
+        ({"tls": "1"}, "traefik", ("web /", "web /")),
         ({"tls": "false"}, "traefik", ("web /", "web /")),
         ({"entrypoints": "websecure"}, "nginx", ("web /", "web /")),
     ],
@@ -175,3 +178,29 @@ def test_traefiks_router_answers_only_in_its_schemes(router, stand_in, answers) 
     annotations = {f"traefik.ingress.kubernetes.io/router.{name}": value for name, value in router.items()}
     table = Table(served(annotations, stand_in=stand_in))
     assert (table.ask(), table.ask(secure=True)) == answers
+
+
+def traefik(name: str, *paths, **router: str):
+    annotations = {f"traefik.ingress.kubernetes.io/router.{key}": value for key, value in router.items()}
+    return served(annotations, *paths, name=name, stand_in="traefik")
+
+
+@pytest.mark.parametrize("kind", ["Prefix", "Exact", "ImplementationSpecific"])
+def test_two_routers_share_a_path_if_each_has_its_own_scheme(kind) -> None:
+    table = Table(traefik("plain", ("/a", kind), entrypoints="web"), traefik("safe", ("/a", kind), tls="true"))
+    assert (table.ask("/a"), table.ask("/a", secure=True), table.conflicts) == ("plain /a", "safe /a", [])
+
+
+def test_a_refused_redirect_from_http_leaves_https_alone() -> None:
+    table = Table(traefik("a", entrypoints="web", middlewares="redirect@file"), traefik("b", entrypoints="websecure"))
+    assert (table.ask(), table.ask(secure=True)) == ("503", "b /")
+
+
+def test_a_shorter_path_serves_the_scheme_that_a_longer_one_leaves_out() -> None:
+    table = Table(traefik("admin", "/admin", tls="true"), traefik("site"))
+    assert (table.ask("/admin"), table.ask("/admin", secure=True)) == ("site /admin", "admin /admin")
+
+
+def test_a_conflict_in_both_schemes_is_reported_once() -> None:
+    table = Table(traefik("a", ("/", "Prefix")), traefik("b", ("/", "Prefix")), traefik("c", ("/c", "Prefix"), tls=""))
+    assert len(table.conflicts) == 1
