@@ -1,5 +1,5 @@
 """Manages kernel routes from load balancer addresses to nodes, in this process's network namespace. Each route has one
-next hop per node, and an open TCP connection stays with its node when they change.
+next hop per node, and an open flow stays with its node when they change.
 """
 
 import logging
@@ -42,8 +42,7 @@ def _replace(address: Address, nodes: tuple[Address, ...] | None) -> None:
     """
     network = ip_network(address)
     try:
-        for node in nodes or ():
-            flowtable.pin_connections(node)
+        flowtable.pin_flows(address, nodes or ())
     except OSError as error:
         log.warning("connections to %s may break when its nodes change: %s", address, error.strerror)
     try:
