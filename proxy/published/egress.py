@@ -1,10 +1,11 @@
 """Relays a rootless cluster's outbound traffic: a rule redirects it here, and it is sent on from the host's network.
 
-TCP (:mod:`.tcp`), UDP (:mod:`.udp`) and pings (:mod:`.ping`) go to their original destination. Other protocols are not
-relayed.
+TCP (:mod:`.tcp`), UDP (:mod:`.udp`) and pings (:mod:`.ping`) go to their original destination. SCTP is refused
+(:mod:`.sctp`), and other protocols have no route.
 """
 
 import contextlib
+import select
 import socket
 
 from minik8s.proxy.published import udp
@@ -12,6 +13,7 @@ from minik8s.proxy.published.connections import Connections
 from minik8s.proxy.published.network import Network
 from minik8s.proxy.published.packets import IcmpSender
 from minik8s.proxy.published.ping import PingEgress, PingInterceptor
+from minik8s.proxy.published.sctp import SctpRefuser
 from minik8s.proxy.published.tcp import HANDOVER_NAME, TcpEgress, raw_socket
 from minik8s.util.linux.conntrack import Conntrack
 
@@ -44,4 +46,7 @@ async def start_egress(network: Network, port: int, connections: Connections | N
         stack.callback(udp.UdpEgress(datagrams, icmp, conntrack, connections.poller, connections.handover).close)
         pings = stack.enter_context(contextlib.closing(await network.call(PingInterceptor)))
         stack.callback(PingEgress(pings, connections.poller).close)
+        sctp = stack.enter_context(contextlib.closing(await network.call(lambda: SctpRefuser(pings))))
+        connections.poller.watch(sctp.socket, select.EPOLLIN, sctp.refuse)
+        stack.callback(connections.poller.remove, sctp.socket)
         return [_Egress(stack.pop_all())]

@@ -45,6 +45,11 @@ _ICMP_FILTER = 1
 Ancillary = list[tuple[int, int, bytes]]
 
 
+def addresses_of(packet: bytes) -> tuple[str, str]:
+    """Return an IPv4 packet's source and destination."""
+    return socket.inet_ntoa(packet[12:16]), socket.inet_ntoa(packet[16:20])
+
+
 def parse_tcp(packet: bytes) -> tuple[Address, Address, bytes]:
     """Return an IPv4 packet's source, its destination, and its TCP segment."""
     segment = packet[(packet[0] & 0xF) * 4 :]
@@ -134,6 +139,11 @@ class IcmpSender:
         quoted = _with_checksum(header, _IP_CHECKSUM_OFFSET) + quoted
         with contextlib.suppress(OSError):  # the client's next packet has another chance
             self._socket.sendmsg([_unreachable(_ICMP_CODES[error], quoted)], sent_from(relay[0]), 0, client)
+
+
+def protocol_unreachable(packet: bytes) -> bytes:
+    """Return the ICMP message that tells an IPv4 packet's sender that its protocol is not spoken."""
+    return _unreachable(_ICMP_CODES[errno.ENOPROTOOPT], packet)
 
 
 def _unreachable(code: int, quoted: bytes) -> bytes:

@@ -36,14 +36,19 @@ _IP_RECVERR = 11
 _DISCARD_PORT = 9
 
 
+def intercept(protocol: int, rule_priority: int) -> None:
+    """Deliver an IP protocol's packets that have no route to this network namespace's raw sockets."""
+    with Rtnetlink() as netlink:
+        netlink.put_route(Route(ip_network("0.0.0.0/0"), None, _LOOPBACK_INDEX, BOOT, LOCAL, table=_TABLE))
+        with contextlib.suppress(FileExistsError):  # an earlier relay has added it
+            netlink.add_protocol_rule(_TABLE, rule_priority, protocol)
+
+
 class PingInterceptor:
     """Receives this network namespace's echo requests to the outside, and answers in their destinations' names."""
 
     def __init__(self) -> None:
-        with Rtnetlink() as netlink:
-            netlink.put_route(Route(ip_network("0.0.0.0/0"), None, _LOOPBACK_INDEX, BOOT, LOCAL, table=_TABLE))
-            with contextlib.suppress(FileExistsError):  # an earlier relay has added it
-                netlink.add_protocol_rule(_TABLE, _RULE_PRIORITY, socket.IPPROTO_ICMP)
+        intercept(socket.IPPROTO_ICMP, _RULE_PRIORITY)
         self.socket = packets.icmp_socket(packets.ECHO_REQUEST)
         self.socket.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
         self._route_probe = socket.socket(type=socket.SOCK_DGRAM)
@@ -58,18 +63,22 @@ class PingInterceptor:
             request = packets.EchoRequest.parse(self.socket.recv(_MAX_PACKET))
         except BlockingIOError:
             return None
-        if request is None or self._has_route(request.destination):
+        if request is None or self.has_route(request.destination):
             return None
         return request if may_reach(request.source, request.destination) else None
 
-    def _has_route(self, address: str) -> bool:
+    def has_route(self, address: str) -> bool:
         return self._route_probe.connect_ex((address, _DISCARD_PORT)) != errno.ENETUNREACH  # it sends nothing
 
     def answer(self, request: packets.EchoRequest, message: bytes | None) -> None:
         """Send an ICMP message, if any, to the request's source."""
         if message is not None:
-            with contextlib.suppress(OSError):  # a router drops what it cannot deliver
-                self.socket.sendmsg([message], packets.sent_from(request.destination), 0, (request.source, 0))
+            self.send(message, request.destination, request.source)
+
+    def send(self, message: bytes, source: str, destination: str) -> None:
+        """Send an ICMP message in the name of ``source``."""
+        with contextlib.suppress(OSError):  # a router drops what it cannot deliver
+            self.socket.sendmsg([message], packets.sent_from(source), 0, (destination, 0))
 
 
 @dataclass(frozen=True, slots=True)

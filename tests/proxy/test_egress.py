@@ -361,6 +361,23 @@ def test_pings_to_the_outside_are_refused_until_the_machine_allows_them(caplog):
     assert ping(FIRST) == [(FIRST, 0, b"!")]
 
 
+@pytest.mark.usefixtures("bind")
+def test_sctp_to_the_outside_gets_the_only_error_that_ends_an_association():
+    init = struct.pack("!HH8xBxHI", 40000, 80, 1, 20, 0xC0FFEE) + bytes(12)  # raw, since few kernels have SCTP
+    with (
+        netns.entered(str(path(NODE))),
+        socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_SCTP) as client,
+        socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_ICMP) as errors,
+    ):
+        errors.settimeout(60)
+        client.settimeout(60)
+        client.connect((FIRST, 0))
+        client.send(init)
+        with pytest.raises(OSError, match=os.strerror(errno.ENOPROTOOPT)):
+            client.recv(100)
+        assert errors.recv(1000).endswith(init)
+
+
 def test_a_server_on_all_addresses_replies_on_a_machine_that_has_only_loopback(udp):
     ip(MACHINE, f"addr del {FIRST}/32 dev lo", f"addr del {SECOND}/32 dev lo")
     sender, _ = exchange(udp(NODE), udp(MACHINE, "", 8126), destination=(ROOTLESS_HOST_ADDRESS, 8126))
