@@ -14,3 +14,9 @@ _WHOLE_FLOAT = re.compile(rb"\.0[,\]}]")
 def without_whole_floats(obj: Object) -> Object:
     """Like ``jsonvalue.with_integers``, but return the object itself, quickly, if it has no number such as ``3.0``."""
     return jsonvalue.with_integers(obj) if _WHOLE_FLOAT.search(orjson.dumps(obj)) else obj
+
+
+def has_whole_floats(obj: Object) -> bool:
+    """Return whether an object has a number such as ``3.0``."""
+    rewritten = without_whole_floats(obj)
+    return rewritten is not obj and orjson.dumps(rewritten) != orjson.dumps(obj)  # a string can look like one

@@ -9,7 +9,7 @@ from minik8s.apimachinery import errors, names
 from minik8s.apimachinery.errors import FieldError, StatusError, invalid_value
 from minik8s.apimachinery.meta import FOREGROUND_FINALIZER, ORPHAN_FINALIZER, Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.encoding.numbers import without_whole_floats
+from minik8s.apiserver.encoding.numbers import has_whole_floats, without_whole_floats
 from minik8s.apiserver.extensions.columns import columns
 from minik8s.apiserver.extensions.scale import CustomScaling, at
 from minik8s.apiserver.extensions.schema.reporting import format_value
@@ -71,7 +71,9 @@ class CustomStrategy(Strategy):
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
-        if not jsonvalue.equal(_content(new), _content(old)):
+        content = _content(new)
+        # Upstream compares Go values, so ``3.0`` differs from the ``3`` that is stored.
+        if not jsonvalue.equal(content, _content(old)) or has_whole_floats(content):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:

@@ -81,8 +81,21 @@ async def test_every_acknowledged_write_is_read_back(api: Api, seed: int):
         assert text(answer[field]) == text(after[field]), context
         assert after["metadata"]["resourceVersion"] == answer["metadata"]["resourceVersion"], context
         is_changed = text(after["spec"]) != text(before["spec"])
+        if field == "spec" and how != "apply":
+            is_changed |= text(obj["spec"]) != text(after["spec"])  # 1.0 was sent, and 1 is stored
         assert after["metadata"]["generation"] == before["metadata"]["generation"] + is_changed, context
         before = after
+
+
+@pytest.mark.parametrize(("how", "generation"), [("PUT", 2), ("merge", 2), ("json", 2), ("apply", 1)])
+async def test_a_whole_float_raises_the_generation_unless_it_is_applied(api: Api, how: str, generation: int):
+    path, head = await created(api, [3, "3.0,", 1.5])
+    if how != "apply":
+        head["metadata"] = (await api.get(path))["metadata"]
+    same = await send(api, path, how, {**head, "spec": part([3, "3.0,", 1.5])}, "spec")
+    assert same["metadata"]["generation"] == 1
+    answer = await send(api, path, how, {**head, "spec": part([3.0, "3.0,", 1.5])}, "spec")
+    assert (answer["metadata"]["generation"], text(answer["spec"])) == (generation, text(same["spec"]))
 
 
 @pytest.mark.parametrize("index", range(3))
