@@ -21,8 +21,8 @@ class Attributes(Generic[ObjectT]):
 
     __slots__ = (
         "annotations", "charged", "dry_run", "is_reinvocation", "name", "namespace", "needs_reinvocation", "obj", "old",
-        "operation", "options", "reinvocation_state", "resource", "resource_path", "sent", "subresource", "user",
-        "verb", "waits", "warnings",
+        "operation", "options", "read_sent", "reinvocation_state", "resource", "resource_path", "sent", "subresource",
+        "user", "verb", "waits", "warnings",
     )  # fmt: skip
 
     def __init__(
@@ -60,7 +60,8 @@ class Attributes(Generic[ObjectT]):
         self.needs_reinvocation = False  # a webhook or policy changed the object
         self.is_reinvocation = False
         self.charged: Amounts | None = None  # the object's usage, if an earlier attempt has charged the quotas for it
-        self.sent: Object | None = None  # an update before decoding, which tells an empty list from a missing one
+        self.sent: Object | None = None  # the object before decoding, which tells an empty list from a missing one
+        self.read_sent: Callable[[], Awaitable[Object]] | None = None  # gives ``sent`` if nothing has needed it yet
         self.reinvocation_state: dict[str, Any] | None = None  # by plugin
         self.warnings: list[str] = [] if warnings is None else warnings
         self.annotations: dict[str, str] = {} if annotations is None else annotations  # for the audit log

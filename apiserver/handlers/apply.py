@@ -84,7 +84,7 @@ async def apply(
             new["metadata"].pop("resourceVersion", None)
 
         try:
-            created = await create_object(request, endpoint, chain, new, options, lease=lease, applied=True)
+            created = await create_object(request, endpoint, chain, new, options, lease=lease, config=config)
             return await sliced(object_response, request, endpoint, created, 201)
         except StatusError as error:
             if error.reason != "AlreadyExists" or attempt + 1 == commit.MAX_CREATE_RACES:

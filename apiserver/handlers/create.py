@@ -1,5 +1,6 @@
 """The create handler: POST of a new object to a collection."""
 
+from functools import partial
 from typing import Any
 
 from minik8s.apimachinery import errors
@@ -42,12 +43,13 @@ async def create_object(
     options: Options,
     *,
     lease: int = 0,
-    applied: bool = False,
+    config: Object | None = None,
 ) -> Object:
     """Default, admit, validate and store a decoded object, and return it.
 
-    ``applied`` means that server-side apply has already set ``managedFields``.
+    ``config`` is the configuration of a server-side apply, which has already set ``managedFields``.
     """
+    applied = config is not None
     strategy = endpoint.strategy
     info = request.info
     set_namespace(obj, endpoint, info.namespace)
@@ -64,6 +66,10 @@ async def create_object(
         namespace=namespace, name=sent_name, dry_run=options.dry_run, options=options.sent,
         verb=info.verb, warnings=request.warnings, annotations=request.annotations, waits=request.waits,
     )  # fmt: skip
+    if applied:
+        attributes.sent = config
+    else:
+        attributes.read_sent = partial(decode.undecoded, request)
     await chain.admit(attributes)
     metadata = obj["metadata"]
     sent_version = metadata.pop("resourceVersion", "")

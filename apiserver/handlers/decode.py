@@ -49,6 +49,17 @@ async def read(request: Request, resource: Resource, validation: str, *, kind: K
     return decoded.obj
 
 
+async def undecoded(request: Request) -> Object:
+    """Return a body that ``read`` has accepted as it was sent. Protobuf has no empty lists, so it is left out."""
+    media = media_type(request)
+    return {} if media == PROTOBUF else await sliced(_parse, await request.body(), media)
+
+
+def _parse(body: bytes, media: str) -> Object:
+    sent = parse_yaml(body)[0] if media == YAML else orjson.loads(body)
+    return sent if isinstance(sent, dict) else {}
+
+
 async def lists_taken(request: Request, fields: FieldManager, decoded: Object) -> tuple[Object, FieldSet]:
     """Return the undecoded body, and the lists of a built-in object that it takes over even if they are stored like
     that already. Protobuf has no empty lists, so its body is left out.
@@ -59,9 +70,7 @@ async def lists_taken(request: Request, fields: FieldManager, decoded: Object) -
     body = await request.body()
 
     def find() -> tuple[Object, FieldSet]:
-        sent = parse_yaml(body)[0] if media == YAML else orjson.loads(body)
-        if not isinstance(sent, dict):
-            return {}, {}
+        sent = _parse(body, media)
         changed = sent
         is_echo = "uid" in decoded["metadata"]
         if is_echo:  # the usual update, most of which was decoded as it was sent

@@ -4,7 +4,6 @@ Admission holds objects in the storage version, or in the request's version if t
 webhook sees the version that its rules name. A subresource's own kind, such as Scale, has only one version.
 """
 
-from operator import is_not
 from typing import Any
 
 import orjson
@@ -14,8 +13,9 @@ from minik8s.apimachinery.apply.managed import ManagedFieldsError, decode, encod
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import PatchError, json_patch
 from minik8s.apimachinery.resources import Resource
-from minik8s.apimachinery.schema import DecodeError, Schema, decode_typed, schema_for
+from minik8s.apimachinery.schema import DecodeError, decode_typed, schema_for
 from minik8s.apiserver.admission.chain import Attributes
+from minik8s.apiserver.admission.webhooks.nulllists import as_upstream_holds
 from minik8s.apiserver.admission.webhooks.review import kind_of
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.registry.unstructured import decode_unpruned
@@ -23,11 +23,11 @@ from minik8s.apiserver.request import MAX_BODY
 
 
 async def versioned(
-    context: Context, row: Resource, subresource: str, obj: Object | None, sent: Object | None
+    context: Context, row: Resource, subresource: str, obj: Object | None, sent: Object | None, old: Object | None
 ) -> Object | None:
     """Return a request's object as a webhook must see it: in the API version of the resource ``row``.
 
-    ``sent`` is ``Attributes.sent``, or an empty map for a stored object.
+    ``sent`` is ``Attributes.sent``, or an empty map for a stored object. ``old`` is what ``obj`` replaces.
     """
     endpoint = context.endpoints.get(row)
     if obj is None or endpoint is None or kind_of(row, subresource)[2] != row.kind:
@@ -36,58 +36,28 @@ async def versioned(
     served = {**endpoint.to_served(obj), "apiVersion": row.api_version}
     if row.definition is not None:
         return served
-    entries = served["metadata"].get("managedFields") or ()
-    return _with_null_lists(served, schema_for(row), [entry.get("fieldsV1") or {} for entry in entries], sent)
+    return as_upstream_holds(served, schema_for(row), sent, old)
 
 
-def _with_null_lists(obj: Object, schema: Schema, owned: list[Object], sent: Object | None) -> Object:
-    """Return a built-in object with the null lists that it has upstream, such as the ``rules`` of a Role that has none.
-
-    Only a request can have them empty, and then they are in one of the field sets ``owned``, and in the
-    document ``sent`` if that is known. Those do not tell for a list within an item of another, which is therefore
-    always null if it is empty.
-    """
-    changed: Object = {}
-    for name, value in obj.items():
-        if type(value) not in (list, dict) or (field := schema.fields.get(name)) is None:
-            continue
-        step = f"f:{name}"
-        element = field.schema.element
-        if value == []:
-            is_sent = (sent is None or sent.get(name) is not None) and any(step in fields for fields in owned)
-            if field in schema.always and not is_sent:
-                changed[name] = None
-        elif type(value) is dict and field.schema.kind == "object":
-            inner_owned = [fields[step] for fields in owned if step in fields]
-            inner = _with_null_lists(value, field.schema, inner_owned, _part(sent, name))
-            if inner is not value:
-                changed[name] = inner
-        elif field.schema.kind == "list" and element is not None and element.kind == "object":
-            items = [_with_null_lists(item, element, [], None) for item in value]
-            if any(map(is_not, items, value, strict=True)):
-                changed[name] = items
-    return obj | changed if changed else obj
-
-
-def _part(sent: Object | None, name: str) -> Object | None:
-    if sent is None:
-        return None
-    part = sent.get(name)
-    return part if isinstance(part, dict) else {}
+async def _versioned_new(context: Context, row: Resource, attributes: Attributes) -> Object | None:
+    if attributes.read_sent is not None and row.definition is None:
+        attributes.sent = await attributes.read_sent()
+        attributes.read_sent = None
+    return await versioned(context, row, attributes.subresource, attributes.obj, attributes.sent, attributes.old)
 
 
 async def versioned_objects(context: Context, row: Resource, attributes: Attributes) -> list[Object | None]:
     """Return the request's new and old object, in that order, converted to the API version of the resource ``row``."""
     return [
-        await versioned(context, row, attributes.subresource, attributes.obj, attributes.sent),
-        await versioned(context, row, attributes.subresource, attributes.old, {}),
+        await _versioned_new(context, row, attributes),
+        await versioned(context, row, attributes.subresource, attributes.old, {}, None),
     ]
 
 
 async def patched(context: Context, row: Resource, attributes: Attributes, operations: list[object]) -> Object:
     """Return the object with a webhook's JSON patch applied. Raise 500, as upstream, if the patch does not apply."""
     try:
-        versioned_object = await versioned(context, row, attributes.subresource, attributes.obj, attributes.sent)
+        versioned_object = await _versioned_new(context, row, attributes)
         document = json_patch.apply(versioned_object, operations, missing_is_null=True)
     except PatchError as error:
         raise errors.internal(str(error)) from None
@@ -117,6 +87,8 @@ async def to_storage_version(
                 raise PatchError("strict decoding error: " + ", ".join(unknown))
     except (PatchError, DecodeError, errors.StatusError) as error:
         raise errors.internal(str(error)) from None
+    # Later steps see the lists as the mutation has left them. Without a uid, none is taken for our own response.
+    attributes.sent = {**document, "metadata": {}}
     new.setdefault("metadata", {})
     _restore_managed_fields(attributes, old, new)
     endpoint = context.endpoints.get(row)

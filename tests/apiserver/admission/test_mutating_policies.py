@@ -270,3 +270,19 @@ async def test_built_in_variables_have_no_kind(api: Api, configure: Configure, n
         binding={"paramRef": {"name": "params", "parameterNotFoundAction": "Deny"}},
     )
     assert (await api.create(_maps(namespace), _map()))["data"] == {"a": "falseparams"}
+
+
+async def test_an_empty_list_within_an_item_stays_empty_when_a_mutation_moves_the_item(
+    api: Api, configure: Configure, namespace: str
+) -> None:
+    rules = "object.kind != 'Role' ? [] : [JSONPatch{%s}]"
+    verbs = "object.rules.map(rule, rule.verbs == null ? 'null' : 'empty').join('-')"
+    await configure(
+        patch(rules % "op: 'move', from: '/rules/1', path: '/rules/0'"),
+        patch(rules % f"op: 'add', path: '/metadata/name', value: {verbs}"),
+    )
+    role = {"metadata": {"name": "a"}, "rules": [{"apiGroups": [""]}, {"verbs": []}]}
+
+    refused = await api.create(f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/roles", role, code=422)
+
+    assert refused["details"]["name"] == "empty-null"

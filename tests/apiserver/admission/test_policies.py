@@ -301,3 +301,30 @@ async def test_a_limit_range_without_limits_has_null_limits(api: Api, configure:
     ranges = f"/api/v1/namespaces/{namespace}/limitranges"
     await api.create(ranges, {"metadata": {"name": "a"}}, code=422)
     await api.create(ranges, {"metadata": {"name": "a"}, "spec": {"limits": []}})
+
+
+async def test_an_empty_list_within_an_item_is_null_unless_the_client_wrote_it(
+    api: Api, configure: Configure, namespace: str
+) -> None:
+    empty = "object.template.spec.volumes.filter(v, v.projected.sources != null).map(v, v.name)"
+    await configure({"expression": f"object.kind != 'PodTemplate' || {empty} == ['b']"})
+    templates = f"/api/v1/namespaces/{namespace}/podtemplates"
+    applying = {"headers": {"content-type": "application/apply-patch+yaml"}, "params": {"fieldManager": "b"}}
+    missing = {"name": "a", "projected": {}}
+    written = {"name": "b", "projected": {"sources": []}}
+
+    def template(name: str, *volumes: Object) -> Object:
+        spec = {"containers": [{"name": "c", "image": "i"}], "volumes": list(volumes)}
+        return {"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": name}, "template": {"spec": spec}}
+
+    await api.create(templates, template("a", missing, written))
+    await api.call("PUT", f"{templates}/a", template("a", written, missing))
+    await api.patch(f"{templates}/a", template("a", missing, written), "merge")
+    await api.patch(f"{templates}/a", {"template": {"spec": {"volumes": [written]}}}, "strategic")
+    for code in (201, 200):
+        await api.call("PATCH", f"{templates}/b", template("b", missing, written), code, **applying)
+
+    # Upstream's response has null where ours has [], so sending it back must not look like a change.
+    await api.call("PUT", f"{templates}/a", await api.get(f"{templates}/a"), 422)
+    await api.patch(f"{templates}/a", {"metadata": {"labels": {"a": "b"}}}, "merge", 422)
+    await api.create(templates, template("c", missing), code=422)
