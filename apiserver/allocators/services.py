@@ -23,6 +23,8 @@ from minik8s.apiserver.storage.store import ExtraKeys
 from minik8s.util.world import current_world
 
 _RANDOM_ATTEMPTS = 64
+#: The name of the default ServiceCIDR, and of the API server's own Service.
+_DEFAULT = "kubernetes"
 
 
 class ServiceAllocator:
@@ -38,7 +40,7 @@ class ServiceAllocator:
         ports: tuple[int, int],
         addresses: ResourceCache,
         store: Store,
-        service_cidrs: ResourceCache | None = None,
+        service_cidrs: ResourceCache,
     ) -> None:
         self._service_cidrs = service_cidrs
         self._service = service
@@ -93,8 +95,9 @@ class ServiceAllocator:
                 spec["clusterIPs"] = ["None"]
             return
         cluster_ips = list(spec.get("clusterIPs") or ())
+        is_own = (metadata["namespace"], metadata["name"]) == ("default", _DEFAULT)
         for family, address in zip(spec["ipFamilies"], cluster_ips, strict=False):
-            problem = None if address in held else await self._address_problem(family, address)
+            problem = None if address in held else await self._address_problem(family, address, is_own=is_own)
             if problem:
                 detail = f"failed to allocate IP {address}: {problem}"
                 field_errors.append(errors.invalid_value("spec.clusterIPs", cluster_ips, detail))
@@ -112,10 +115,10 @@ class ServiceAllocator:
                 record = self._ranges[family].record(canonical(address), metadata["namespace"], metadata["name"])
                 extra_keys.take[self._address_key(address)] = codec.encode(record)
 
-    async def _address_problem(self, family: str, address: str) -> str | None:
+    async def _address_problem(self, family: str, address: str, *, is_own: bool) -> str | None:
         """Return why a requested ClusterIP cannot be allocated, or None if it can."""
         refusals = []
-        for address_range in self._ranges_of(family):
+        for address_range in self._ranges_of(family, is_own=is_own):
             try:
                 address_range.check(address)
             except NotInRange as error:
@@ -123,17 +126,20 @@ class ServiceAllocator:
                 continue
             is_taken = await self._store.get(self._address_key(address)) is not None
             return "provided IP is already allocated" if is_taken else None
-        return refusals[0]
+        return refusals[0] if refusals else "the provided network does not match the current range"
 
-    def _ranges_of(self, family: str) -> Iterator[AddressRange]:
-        """Yield the default range of an IP family, then those of the other ServiceCIDRs, unless terminating."""
-        yield self._ranges[family]
+    def _ranges_of(self, family: str, *, is_own: bool = False) -> Iterator[AddressRange]:
+        """Yield the default range of an IP family, then those of the other ServiceCIDRs, but none that is terminating.
+
+        The API server's own Service can always have the default range, because the server does not start without it.
+        """
         cache = self._service_cidrs
-        if cache is None:
-            return
+        default = cache.get(_DEFAULT)
+        if is_own or default is None or not meta.is_deleting(cache.codec.decode_body(default.body)):
+            yield self._ranges[family]
         for entry in cache.entries():
             cidr = cache.codec.decode_body(entry.body)
-            if meta.name(cidr) == "kubernetes" or meta.is_deleting(cidr):
+            if meta.name(cidr) == _DEFAULT or meta.is_deleting(cidr):
                 continue
             for text in cidr["spec"]["cidrs"]:
                 try:

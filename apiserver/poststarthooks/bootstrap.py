@@ -152,7 +152,7 @@ async def _ensure_priority_classes(context: Context) -> None:
 
 async def _ensure_kubernetes_service(context: Context) -> None:
     options = context.options
-    cidrs = [cidr.strip() for cidr in options.service_cluster_ip_range.split(",")]
+    cidrs = _service_ranges(context)
     network = ipaddress.ip_network(cidrs[0])
     port = options.advertise_port or options.secure_port
     service = {
@@ -172,14 +172,8 @@ async def _ensure_kubernetes_service(context: Context) -> None:
         },
     }
     await ensure(endpoint_of(context, "", "services"), service)
-    cidr = {
-        "apiVersion": "networking.k8s.io/v1",
-        "kind": "ServiceCIDR",
-        "metadata": {"name": SERVICE},
-        "spec": {"cidrs": cidrs},
-    }
+    await _ensure_service_cidr(context)
     endpoint = endpoint_of(context, "networking.k8s.io", "servicecidrs")
-    await ensure(endpoint, cidr)
 
     async def with_second_family(current: Object) -> Object:
         new = copy_of(current)
@@ -189,6 +183,20 @@ async def _ensure_kubernetes_service(context: Context) -> None:
 
     if len(cidrs) > 1:
         await commit.update(endpoint, endpoint.key("", SERVICE), SERVICE, with_second_family)
+
+
+def _service_ranges(context: Context) -> list[str]:
+    return [cidr.strip() for cidr in context.options.service_cluster_ip_range.split(",")]
+
+
+async def _ensure_service_cidr(context: Context) -> None:
+    cidr = {
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "ServiceCIDR",
+        "metadata": {"name": SERVICE},
+        "spec": {"cidrs": _service_ranges(context)},
+    }
+    await ensure(endpoint_of(context, "networking.k8s.io", "servicecidrs"), cidr)
 
 
 async def _ensure_dns_service(context: Context) -> None:
@@ -319,6 +327,7 @@ class _LeaseEndpointReconciler:
             await self._renew()
             await self._publish()
         await self._authentication_info.publish()
+        await _ensure_service_cidr(self._context)
 
     async def _renew(self) -> None:
         client = self._context.store.client

@@ -77,3 +77,31 @@ def test_the_default_one_is_ready_and_stays_while_its_addresses_are_used(simulat
     run(cidrs.delete("kubernetes"))
     simulated_cluster.sleep(60)
     assert meta.get_condition(run(cidrs.get("kubernetes")), "Ready")["reason"] == "Terminating"
+
+
+def test_the_default_one_gives_no_addresses_until_it_is_gone_and_created_again(simulated_cluster, cidrs):
+    run = simulated_cluster.run
+    services = simulated_cluster.client.resource("v1", "services")
+    run(cidrs.delete("kubernetes"))
+    simulated_cluster.sleep(1)
+    assert run(services.create(service("web"), "default"))["spec"]["clusterIP"].startswith("10.200.0.")
+    run(cidrs.delete("more"))
+    simulated_cluster.sleep(1)
+    with pytest.raises(ApiError, match="range is full"):
+        run(services.create(service("any"), "default"))
+    with pytest.raises(ApiError, match="does not match the current range"):
+        run(services.create(service("fixed", "10.96.0.77"), "default"))
+
+    run(cidrs.patch("kubernetes", {"metadata": {"finalizers": None}}))
+    simulated_cluster.sleep(12)
+    assert meta.condition_is_true(run(cidrs.get("kubernetes")), "Ready")
+    run(services.create(service("fixed", "10.96.0.77"), "default"))
+
+
+def test_the_api_servers_own_service_can_be_created_in_a_terminating_range(simulated_cluster, cidrs):
+    run = simulated_cluster.run
+    services = simulated_cluster.client.resource("v1", "services")
+    run(cidrs.delete("kubernetes"))
+    run(services.delete("kubernetes", "default"))
+    simulated_cluster.sleep(1)
+    run(services.create(service("kubernetes", "10.96.0.1"), "default"))
