@@ -7,7 +7,7 @@ from minik8s.apimachinery.cel.escaping import unescape
 from minik8s.apimachinery.cel.parsing import parse
 from minik8s.apimachinery.cel.tree import Call, Constant, Select, Variable, walk
 from minik8s.apimachinery.cel.types import BOOL, STRING, object_type, parse_type
-from minik8s.apimachinery.cel.values import named
+from minik8s.apimachinery.cel.values import Struct, named
 from minik8s.apimachinery.meta import Object
 
 _USER: Final = {
@@ -16,7 +16,7 @@ _USER: Final = {
     "groups": parse_type("list<string>"),
     "extra": parse_type("map<string,list<string>>"),
 }
-_TYPES: Final = {"claims": parse_type("map<string,dyn>"), "user": object_type("kubernetes.UserInfo", _USER)}
+_TYPES: Final = {"claims": parse_type("map<string,any>"), "user": object_type("kubernetes.UserInfo", _USER)}
 
 
 class Expression:
@@ -24,7 +24,12 @@ class Expression:
 
     def __init__(self, text: str, variable: str, *, is_rule: bool) -> None:
         self._variable = variable
-        self._program = Program(text, {variable: _TYPES[variable]})
+        try:
+            self._program = Program(text, {variable: _TYPES[variable]})
+        except CompileError as error:
+            if "type 'any' cannot be range" not in str(error):
+                raise
+            raise CompileError(f"to loop over a claim, write dyn(claims.NAME): {error}") from None
         if is_rule and self._program.type != BOOL:
             raise CompileError("must evaluate to bool")
 
@@ -33,7 +38,7 @@ class Expression:
 
     def evaluate(self, value: Object) -> Any:
         """Return the result for this value of the variable. Raises EvaluationError, which is a ValueError."""
-        return self._program.evaluate({self._variable: _from_json(value)}, Budget())
+        return self._program.evaluate({self._variable: _Variable(self._variable, _from_json(value))}, Budget())
 
     def selects(self, field: str) -> bool:
         """Return whether the expression has ``variable.field``, ``has(variable.field)`` or ``variable.?field``."""
@@ -51,6 +56,14 @@ class _EscapedKeys(dict[str, Any]):
 
     def __contains__(self, key: object) -> bool:
         return super().__contains__(unescape(key) if isinstance(key, str) else key)
+
+
+@named("kubernetes.claims")
+class _Variable(_EscapedKeys, Struct):
+    """The value of ``claims`` or ``user``. As upstream's, it has fields and an index, but no ``in`` or ``size``.
+
+    A loop fails too, because upstream's would get the values in place of the names.
+    """
 
 
 def _from_json(value: Any) -> Any:

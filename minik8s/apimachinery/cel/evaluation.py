@@ -484,7 +484,7 @@ def _iterate(items: Any, pairs: bool) -> Iterable[Any]:
         return enumerate(items) if pairs else items
     if type(items) is EscapedFields:
         return zip(items.escaped_names(), items.values(), strict=True) if pairs else items.escaped_names()
-    if isinstance(items, dict) and type(items) is not Struct:
+    if isinstance(items, dict) and not isinstance(items, Struct):
         return items.items() if pairs else items
     raise Failure(NO_SUCH_OVERLOAD)
 

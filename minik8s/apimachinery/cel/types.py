@@ -49,7 +49,7 @@ BYTES: Final = CelType("bytes")
 DOUBLE: Final = CelType("double")
 DURATION: Final = CelType("duration")
 DYN: Final = CelType("dyn")
-#: The type of a device's attribute. It fits everywhere as ``dyn`` does, but cannot be iterated over.
+#: The type of a device's attribute or a token's claim. It fits everywhere as ``dyn`` does, but cannot be iterated over.
 ANY: Final = CelType("any")
 INT: Final = CelType("int")
 NULL: Final = CelType("null")

@@ -25,8 +25,6 @@ DIFFERENCES = {'token claims {"sub": null}': "401 refused", 'token email {"email
 DIFFERENCES['token cel {"csv": "a,b"}'] = (
     '200 {"extra": {"example.com/split": ["a", "b"]}, "groups": ["system:authenticated"], "uid": "7", "username": "jane"}'
 )
-#: Upstream iterates over a claim only within ``dyn()``.
-FILE_DIFFERENCES = {'file claimMappings {"groups": {"expression": "claims.roles.map(r, r)"}}': "accepted"}
 
 
 @pytest.fixture(scope="module")
@@ -94,7 +92,7 @@ def test_the_same_files_are_refused_as_upstream(identities, file, options):
             is_clear = str(error).startswith(f"--authentication-config: {file}") and "\n" not in str(error)
             answers[name] = "refused" if is_clear else str(error)
     expected = {name: answer for name, answer in cases.recorded().items() if name.startswith("file ")}
-    assert answers == expected | FILE_DIFFERENCES
+    assert answers == expected
 
 
 @pytest.mark.parametrize(
@@ -102,6 +100,7 @@ def test_the_same_files_are_refused_as_upstream(identities, file, options):
     [
         ("claimMappings", "claimMapping", r"line \d+: jwt\[0\].claimMapping: unknown field"),
         ("claims.name", "claims.", r"jwt\[2\].claimMappings.username.expression: .*Syntax error"),
+        ("dyn(claims.?teams.orValue([]))", "claims.teams", r"to loop over a claim, write dyn\(claims.NAME\)"),
         ("/readyz", "/livez", "anonymous: changed"),
         ("/cel", "/elsewhere", "issuer did not match"),
     ],
@@ -118,6 +117,13 @@ async def test_nothing_of_a_bad_file_applies_until_it_is_corrected(identities, f
     file.write_text(good)
     await tokens.reload()
     assert (await tokens.identify(token, ()))[0].name == "b:jane"
+
+
+@pytest.mark.parametrize("rule", ["'tenant' in claims", "size(claims) > 0", "claims.exists(name, name == 'tenant')"])
+async def test_the_claims_are_no_map_when_a_token_is_checked(identities, file, options, rule):
+    edit(file, "!has(claims.nbf) || claims.exp - claims.nbf <= 86400", rule.replace("'", '"'))
+    with pytest.raises(InvalidToken, match="no such overload"):
+        await OpenIdTokens(options).identify(cases.token(identities, "cel"), ())
 
 
 async def test_a_rotated_key_replaces_the_old_one(identities, options, monkeypatch):
