@@ -11,7 +11,6 @@ from typing import Any
 
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.delegatedauth import DelegatingAuthenticator, DelegatingAuthorizer
-from minik8s.net.x509.certificate import CertificateError
 from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
@@ -19,6 +18,8 @@ _VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DE
 _TOKEN_SECONDS = 120.0
 _ALLOWED_SECONDS = 300.0
 _DENIED_SECONDS = 30.0
+#: Upstream's kubelet lacks these. They must answer while the API server is down, so no review can guard them.
+_PUBLIC = ("/livez", "/readyz")
 #: Path prefix -> a node subresource that grants access; any one of a path's subresources is enough.
 _FINE_GRAINED = {
     "/pods": "pods",
@@ -50,7 +51,7 @@ class AuthFilter:
 
     async def check(self, scope: Mapping[str, Any]) -> None:
         """Raise ``Denied`` unless the request in this ASGI scope is authenticated and authorized, or is public."""
-        if _is_public(scope):
+        if scope["path"] in _PUBLIC:
             return
         user = await self._authenticator.authenticate(scope)
         if user is None:
@@ -70,21 +71,6 @@ class AuthFilter:
                 raise Denied(500, f"Authorization error ({attributes})") from None
         listed = " ".join(candidates)
         raise Denied(403, f"Forbidden (user={user.name}, verb={verb}, resource=nodes, subresource(s)=[{listed}])\n")
-
-
-def _is_public(scope: Mapping[str, Any]) -> bool:
-    """Return whether a request is a health check that needs no review.
-
-    ``/healthz`` is reviewed if the caller presents credentials. Upstream's kubelet lacks the other two, which must
-    answer while the API server is down.
-    """
-    if scope["path"] != "/healthz":
-        return scope["path"] in ("/livez", "/readyz")
-    has_token = any(name == b"authorization" for name, _ in scope["headers"])
-    try:
-        return not has_token and scope["connection"].subject() is None
-    except CertificateError:
-        return False
 
 
 def subresources(path: str) -> list[str]:

@@ -112,10 +112,10 @@ def test_no_port_speaks_old_tls_or_weak_ciphers(cluster: Cluster) -> None:
         old.minimum_version, old.maximum_version = ssl.TLSVersion.TLSv1, ssl.TLSVersion.TLSv1_1
     old.set_ciphers("ALL:@SECLEVEL=0")
     for name, address in addresses(cluster).items():
-        assert status(address, "/healthz", modern) == 200, name
+        assert status(address, "/livez", modern) == 200, name
         for context in (weak, old):
             with pytest.raises((ssl.SSLError, ConnectionError)):
-                status(address, "/healthz", context)
+                status(address, "/livez", context)
 
 
 @contextlib.contextmanager
@@ -152,7 +152,7 @@ def test_metrics_of_the_scheduler_and_the_controllers_need_a_token(cluster: Clus
 def test_a_kubelet_answers_no_stranger(cluster: Cluster) -> None:
     kubelets = [address for name, address in addresses(cluster).items() if name.startswith("kubelet")]
     for host, port in kubelets:
-        assert status((host, port), "/healthz", stranger()) == 200
+        assert status((host, port), "/healthz", stranger()) == 401
         for path in ("/pods", "/metrics", "/configz", "/containerLogs/default/web/web", "/run/default/web/web?cmd=id"):
             assert status((host, port), path, stranger()) == 401, path
         with pytest.raises(ConnectionError):

@@ -25,11 +25,10 @@ async def test_endpoints_other_than_health_require_node_proxy_permission(node: N
     await node.start()
     nobody = KubeletClient(node, certificate=False)
     other = KubeletClient(node, "system:node:other", "system:nodes")
-    for path in ("/healthz", "/livez", "/readyz"):
+    for path in ("/livez", "/readyz"):
         assert await nobody.get(path) == (200, "ok")
-    assert (await other.get("/healthz"))[0] == 403
     assert (await other.get("/readyz"))[0] == 200
-    for path in ("/pods", "/metrics", "/containerLogs/a/b/c", "/exec/a/b/c", "/none"):
+    for path in ("/healthz", "/pods", "/metrics", "/containerLogs/a/b/c", "/exec/a/b/c", "/none"):
         assert (await nobody.get(path))[0] == 401
         assert (await other.get(path))[0] == 403
     refused = "Forbidden (user=system:node:other, verb=create, resource=nodes, subresource(s)=[proxy])\n"
@@ -95,7 +94,7 @@ async def test_readyz_fails_until_pods_are_synced(node: Node) -> None:
 
     async def listening() -> bool:
         try:
-            return (await client.get("/healthz"))[0] == 200
+            return (await client.get("/livez"))[0] == 200
         except OSError:
             return False
 
