@@ -13,6 +13,8 @@ from pathlib import Path
 
 from starlette.requests import HTTPConnection
 
+from minik8s.util.host import system
+
 _LOOPBACK = ("127.0.0.1", "localhost")
 _SOCKETS = Path("/proc/net/tcp")
 _ENDS_AND_STATE = slice(1, 4)
@@ -36,8 +38,12 @@ class Guard:
         """Return whether ``token`` is the unused ticket, presented by this user's own process. Uses the ticket up."""
         if self._redeemed or not (_same_origin(connection) and _equal(token, self.ticket)):
             return False
-        ports = connection.scope["client"][1], connection.scope["server"][1]
-        self._redeemed = sys.platform != "linux" or _owner(*ports) == os.geteuid()
+        client = connection.scope["client"]
+        server = connection.scope["server"]
+        if system.LINUX:
+            self._redeemed = _owner(client[1], server[1]) == os.geteuid()
+        else:
+            self._redeemed = system.is_own_connection(client, server)
         return self._redeemed
 
 

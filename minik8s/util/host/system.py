@@ -152,6 +152,18 @@ def listener(port: int) -> tuple[str, int] | None:
     return None
 
 
+def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
+    """Return whether a process of this user holds the client's end of an IPv4 connection."""
+    for process in _psutil().process_iter():
+        with _unless_gone():
+            if process.uids().effective == os.geteuid() and any(
+                (connection.laddr, connection.raddr) == (client, server)
+                for connection in process.net_connections("tcp4")
+            ):
+                return True
+    return False
+
+
 def cpu_count() -> int:
     """Return the number of CPUs that this process may use."""
     return len(os.sched_getaffinity(0)) if LINUX else os.cpu_count() or 1
