@@ -167,6 +167,12 @@ class PodWorker:
             self._max_grace_period = grace
             self.wake()
 
+    def refuse(self, reason: str, message: str) -> None:
+        """Fail the pod as admission does, for a cause that shows only while it starts."""
+        if self.record_event is not None:
+            self.record_event(self.pod, "Warning", reason, message)
+        self.reject(reason, f"Pod was rejected: {message}")
+
     def _grace_period(self) -> int:
         return min(spec.termination_grace(self.pod), self._max_grace_period)
 
@@ -374,10 +380,7 @@ class PodWorker:
         failure = next((failure for failure in failures if isinstance(failure, AttachLimitFailure)), None)
         if failure is None:
             return False
-        reason = "VolumeAttachmentLimitExceeded"
-        if self.record_event is not None:
-            self.record_event(self.pod, "Warning", reason, str(failure))
-        self.reject(reason, f"Pod was rejected: {failure}")
+        self.refuse("VolumeAttachmentLimitExceeded", str(failure))
         return True
 
     def _past_deadline(self) -> bool:

@@ -1,8 +1,8 @@
 """Follows the devices of each plugin, and allocates them to containers.
 
-As upstream, a new pod is rejected unless there are enough healthy devices for it. Upstream also allocates at admission,
-and so fails a pod that comes before its plugin after a reboot. Here a container gets its devices when it starts, and
-waits for them if it must.
+As upstream, a new pod is rejected unless there are enough healthy devices for it, and their plugin allocates them.
+Upstream allocates at admission, and so fails a pod that comes before its plugin after a reboot. Here a container gets
+its devices when it starts, and one that has had them waits if it must.
 """
 
 import asyncio
@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 
 from minik8s.api.resourcequota import is_extended
 from minik8s.apimachinery import names, quantity, v1
+from minik8s.kubelet import migrations
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.cm.devices import allocations
 from minik8s.kubelet.cm.devices.allocations import Allocation, Resource
@@ -22,7 +23,7 @@ from minik8s.kubelet.container.resources import limits, pod_requests
 from minik8s.kubelet.criapi import ContainerConfig
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.node.state import NodeState
-from minik8s.kubelet.plugins.handler import PluginError, PluginInfo
+from minik8s.kubelet.plugins.handler import DriverError, PluginError, PluginInfo
 from minik8s.kubelet.pods.podworkers import PodWorkers
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.util.world import current_world
@@ -149,7 +150,7 @@ class DeviceManager:
                 )
             else:
                 continue
-            return "UnexpectedAdmissionError", f"Allocate failed due to {cause}, which is unexpected"
+            return _rejection(cause)
         return None
 
     def _unclaimed(self, name: str, pods: list[v1.Pod]) -> int:
@@ -202,13 +203,25 @@ class DeviceManager:
                 return allocation
             raise PluginError("its device plugin is not running on this node")
         if allocation is None or not endpoint.healthy.issuperset(allocation.ids):
-            ids = await self._choose(name, count, plugin, resource.reusable(pod, container))
-            response = (await plugin.allocate(ids)).SerializeToString().hex()
+            try:
+                ids = await self._choose(name, count, plugin, resource.reusable(pod, container))
+                response = (await plugin.allocate(ids)).SerializeToString().hex()
+            except DriverError as error:
+                # Upstream sets no deadline for these calls.
+                if container not in resource.pods.get(uid, {}) and error.code != "DEADLINE_EXCEEDED":
+                    self._reject(uid, str(error))
+                raise
             allocation = Allocation(ids, sandbox_id, response, plugin.options.pre_start_required)
             resource.pods.setdefault(uid, {})[container] = allocation
         allocations.save(self._checkpoint, self.resources)
         await plugin.pre_start(allocation.ids)
         return allocation
+
+    def _reject(self, uid: str, cause: str) -> None:
+        """Fail a pod, unless an earlier release started it: an upgrade must not stop its other containers."""
+        worker = self._workers.get(uid)
+        if worker is not None and not (worker.sandbox and migrations.is_exempt(worker.sandbox)):
+            worker.refuse(*_rejection(cause))
 
     async def _choose(self, name: str, count: int, plugin: DevicePlugin, reusable: list[str]) -> list[str]:
         """Choose healthy devices: first the ``reusable`` ones, then those that the plugin prefers, then any."""
@@ -226,3 +239,7 @@ class DeviceManager:
     def _release_ended_pods(self) -> None:
         for resource in self.resources.values():
             resource.pods = {uid: held for uid, held in resource.pods.items() if not self._has_ended(uid)}
+
+
+def _rejection(cause: str) -> Rejection:
+    return "UnexpectedAdmissionError", f"Allocate failed due to {cause}, which is unexpected"

@@ -138,7 +138,7 @@ async def test_allocations_survive_restarts_of_the_kubelet_and_the_plugin(node, 
     assert (lamps(node, "three"), lamps(node, "two"), len(plugin.calls("Allocate"))) == ("ab", "c", 4)
 
 
-async def test_a_new_pod_is_rejected_for_unhealthy_devices_and_waits_for_a_failing_plugin(node, plugin):
+async def test_a_new_pod_is_rejected_for_unhealthy_devices_or_a_failing_plugin(node, plugin):
     await plugin.listen()
     await plugin.announce()  # through plugins_registry
     await offers(node, 3, 3)
@@ -149,10 +149,10 @@ async def test_a_new_pod_is_rejected_for_unhealthy_devices_and_waits_for_a_faili
     plugin.broken["Allocate"] = "no power"
     plugin.report(b="Healthy")
     await offers(node, 3, 2)
-    await node.create("one", using(2))
-    await waits(node, "one", "rpc error: code = Internal desc = no power")
+    await node.create("dark", using(2))
+    await is_rejected(node, "dark", "Allocate failed due to rpc error: code = Internal desc = no power")
     plugin.broken.clear()
-    await plugin.register()  # it replaces itself
+    await node.create("one", using(2))
     await node.running("one")
     assert lamps(node, "one") == "bc"
     await node.create("too-many", using(2))
@@ -163,6 +163,22 @@ async def test_a_new_pod_is_rejected_for_unhealthy_devices_and_waits_for_a_faili
     await offers(node, 3, 2)
     await node.create("last", using(1))  # the unhealthy device that a pod holds is not counted twice
     await node.running("last")
+
+
+async def test_a_container_that_has_had_devices_waits_for_a_failing_plugin(node, plugin):
+    await plugin.start()
+    await offers(node, 3, 3)
+    await node.create("one", using(1))
+    await node.running("one")
+    plugin.broken["Allocate"] = "no power"
+    plugin.report(a="Unhealthy")
+    await offers(node, 3, 2)
+    node.runtime.exit(node.runtime.find("c", "one").id, 1)
+    await waits(node, "one", "rpc error: code = Internal desc = no power")
+    plugin.broken.clear()
+    await plugin.register()  # it replaces itself
+    await node.running("one")
+    assert lamps(node, "one") == "b"
 
 
 async def test_the_devices_of_an_init_container_are_reused_and_a_sidecars_are_not(node, plugin):
