@@ -101,15 +101,14 @@ def needs_restart(container: v1.Container, names: set[str]) -> bool:
 def update_status(
     status: v1.PodStatus, pod: v1.Pod, actual: Resources, pending: tuple[str, str] | None, error: str
 ) -> None:
-    """Write the resources of the containers that have been created, and the resize conditions into ``status``.
+    """Write the pod's totals, the resources of its created containers, and the resize conditions into ``status``.
 
     ``pod`` has the allocated resources in its spec.
     ``actual`` maps the names of running containers to the resources actually applied to them.
     ``pending`` is ``(reason, message)`` for PodResizePending, or None.
     ``error`` is the runtime's error in applying the resize, or "".
     """
-    if pod["spec"].get("resources"):
-        _set_pod_level_resources(status, pod)
+    _set_totals(status, pod, actual)
     allocated = resources_of(pod)
     in_progress = False
     for entry in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
@@ -139,23 +138,22 @@ def update_status(
         meta.set_condition(status, {"type": kind, "status": "True", "lastProbeTime": None, **condition})
 
 
-def _set_pod_level_resources(status: v1.PodStatus, pod: v1.Pod) -> None:
-    """Write the totals of a pod with ``spec.resources``, including its overhead, into ``status``.
+def _set_totals(status: v1.PodStatus, pod: v1.Pod, actual: Resources) -> None:
+    """Write the pod's allocated requests, and the requests and limits in effect, with its overhead, into ``status``.
 
-    The containers' limits bound the pod only if each container has one.
+    As upstream, the limits are those of the containers that have one, even if another has none.
     """
-    own_limits = pod["spec"]["resources"].get("limits") or {}
-    container_limits = [(container.get("resources") or {}).get("limits") or {} for container in resizable(pod)]
-    requests = {name: str(amount) for name, amount in podresources.pod_requests(pod).items()}
-    limits = {
-        name: str(amount)
-        for name, amount in podresources.pod_limits(pod).items()
-        if name in own_limits or all(name in each for each in container_limits)
-    }
+    allocated = _texts(podresources.pod_requests(pod))
+    applied = with_resources(pod, actual)
     resources: v1.ResourceRequirements = {}
-    if requests:
-        status["allocatedResources"] = requests
+    if allocated:
+        status["allocatedResources"] = allocated
+    if requests := allocated if applied is pod else _texts(podresources.pod_requests(applied)):
         resources["requests"] = requests
-    if limits:
+    if limits := _texts(podresources.pod_limits(applied)):
         resources["limits"] = limits
     status["resources"] = resources
+
+
+def _texts(amounts: podresources.Amounts) -> dict[str, str]:
+    return {name: str(amount) for name, amount in amounts.items()}

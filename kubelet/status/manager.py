@@ -21,6 +21,7 @@ log = logging.getLogger(__name__)
 
 PENDING_DELAY = 0.1
 _MERGE_KEYS = {"conditions": "type", "podIPs": "ip", "hostIPs": "ip"}
+_TOTALS = frozenset(("resources", "allocatedResources"))
 
 
 def status_patch(old: ReadOnlyObject, new: ReadOnlyObject) -> Object:
@@ -36,7 +37,8 @@ def status_patch(old: ReadOnlyObject, new: ReadOnlyObject) -> Object:
                 patch[field] = entries
         else:
             patch[field] = after
-    return patch
+    # The totals never change alone. They only seem to if the server rewrites them or, before v1.36, drops them.
+    return {} if patch.keys() <= _TOTALS else patch
 
 
 def _keyed_list_patch(before: list[Object], after: list[Object], key: str) -> list[Object]:

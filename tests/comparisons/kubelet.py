@@ -400,7 +400,7 @@ class Kubelet(Comparison):
         Listed("a resize's conditions have no time", r"lastProbeTime: <time>, "),
         Listed("only containers' usage is checked", r"(cannot decrease memory limits: ).*\)\]?", r"\1"),
         Listed("the status skips other phases", r"^phases: .*\n(?=(.*\n)*.*AllContainersRestarting)"),
-        Listed("pods are not resized as a whole", r"^(allocatedResources|resources): .*\n"),
+        Listed("v1.34 does not report a pod's totals", r"^(allocatedResources|resources): .*\n"),
         Listed("runc leaves the tmpfs above the v1 hierarchies writable", r"(: /sys/fs/cgroup) r[ow]$", r"\1"),
     )
 

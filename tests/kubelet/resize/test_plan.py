@@ -52,4 +52,14 @@ def test_pod_with_pod_level_resources_reports_its_totals() -> None:
     plan.update_status(status, shared, {}, None, "")
     requests = {"cpu": "1100m", "memory": "1536Mi"}
     assert status["allocatedResources"] == requests
-    assert status["resources"] == {"requests": requests, "limits": {"cpu": "2100m"}}
+    assert status["resources"] == {"requests": requests, "limits": {"cpu": "2100m", "memory": "1Gi"}}
+
+
+def test_ordinary_pod_reports_its_allocated_and_applied_totals() -> None:
+    status = {}
+    plan.update_status(status, pod(container("c")), {}, None, "")
+    assert (status["resources"], status.get("allocatedResources")) == ({}, None)
+    growing = pod(asks("2"), container("b", resources={"requests": {"cpu": "500m"}}))
+    plan.update_status(status, growing, {"c": {"requests": {"cpu": "1"}}}, None, "")
+    assert status["allocatedResources"] == {"cpu": "2500m"}
+    assert status["resources"] == {"requests": {"cpu": "1500m"}}

@@ -67,3 +67,9 @@ async def test_final_status_is_sent_before_the_deletion_while_an_earlier_patch_i
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
     assert server.calls == ["Running", "Failed", "delete"]
+
+
+def test_totals_that_an_older_server_drops_are_sent_only_with_another_change() -> None:
+    totals = {"resources": {}, "allocatedResources": {"cpu": "1"}}
+    assert status_patch({"phase": "Running"}, {"phase": "Running", **totals}) == {}
+    assert status_patch({"phase": "Pending"}, {"phase": "Running", **totals}) == {"phase": "Running", **totals}
