@@ -32,6 +32,7 @@ from minik8s.kubelet.criapi import ContainerState, NotFound
 from minik8s.kubelet.images import hostimage, replaced
 from minik8s.kubelet.network.factory import network
 from minik8s.kubelet.network.interface import Plugins
+from minik8s.util.linux import cgroups
 from minik8s.util.linux.privileges import has_root
 
 logger = logging.getLogger(__name__)
@@ -100,11 +101,11 @@ class DockerRuntime:
 
     async def features(self) -> criapi.RuntimeFeatures:
         info = await self._engine.info()
-        # An engine discards a limit that it cannot apply. Podman's answer about CPU is that for cgroup v1.
-        applies = {
-            "cpu": self._engine.is_podman or info.get("CpuCfsQuota", True),
-            "memory": info.get("MemoryLimit", True),
-        }
+        # An engine discards a limit that it cannot apply.
+        applies = {"cpu": info.get("CpuCfsQuota", True), "memory": info.get("MemoryLimit", True)}
+        # Podman's answer about CPU is always that for cgroup v1. It runs as root on this machine, so look there.
+        if self._engine.is_podman and (hierarchies := cgroups.mounted()).version == 2:
+            applies["cpu"] = "cpu" not in hierarchies.missing()
         return criapi.RuntimeFeatures(
             recursive_read_only_mounts=self._engine.recursive_read_only,
             unenforced_limits=tuple(name for name in applies if not applies[name]),

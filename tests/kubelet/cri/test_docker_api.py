@@ -524,6 +524,21 @@ async def test_an_engine_without_the_memory_controller_leaves_that_limit_to_the_
     assert (await runtime.features()).unenforced_limits == ("memory",)
 
 
+@pytest.mark.parametrize(
+    ("version", "controllers", "answer", "unenforced"),
+    [(1, "", True, ()), (1, "", False, ("cpu",)), (2, "cpu memory", False, ()), (2, "cpuset memory", False, ("cpu",))],
+)
+async def test_podmans_cpu_controller_is_checked(
+    docker, monkeypatch, tmp_path, version, controllers, answer, unenforced
+):
+    _, runtime, _ = docker
+    (tmp_path / "cgroup.controllers").write_text(controllers)
+    monkeypatch.setattr(runtime_module.cgroups, "mounted", lambda: Hierarchies(version, {"": str(tmp_path)}))
+    monkeypatch.setattr(runtime._engine, "is_podman", True)
+    (await runtime._engine.info())["CpuCfsQuota"] = answer
+    assert (await runtime.features()).unenforced_limits == unenforced
+
+
 async def test_an_engine_without_the_cpu_controller_says_so(docker, monkeypatch):
     _, runtime, _ = docker
     (await runtime._engine.info())["CpuCfsQuota"] = False
