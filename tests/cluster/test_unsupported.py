@@ -129,7 +129,7 @@ def test_a_plain_user_gets_a_new_docker_cluster_without_services_only_by_choice(
     def runtime(stored=None):
         return desiredspec.desired_spec("shop", UpOptions(runtime="docker"), stored).runtime
 
-    with pytest.raises(ClusterError, match=r"no cluster DNS.*--provider compose"):
+    with pytest.raises(ClusterError, match=r"no cluster DNS.*Secret volumes on the disk.*--provider compose"):
         runtime()
     assert runtime(stored_spec("shop", runtime="docker", bridged=False)) == "docker"
     monkeypatch.setenv(unsupported.VARIABLE, "1")

@@ -30,7 +30,8 @@ _SUPERVISOR = "supervisor"
 _COMPOSE = "compose"
 DOCKER_WITHOUT_ROOT = (
     "without root, --runtime docker gives pods no cluster DNS and no ClusterIPs, so their calls to Services would go "
-    "to this machine's network: use --provider compose, or sudo, or leave out --runtime docker"
+    "to this machine's network, and it keeps their Secret volumes on the disk: "
+    "use --provider compose, or sudo, or leave out --runtime docker"
 )
 
 
