@@ -114,7 +114,7 @@ QUOTED = {
     failed_pod: """
         Evicted Preempting Terminated NodeShutdown NodeAffinity NodePorts OutOf{} PodOSNotSupported TaintToleration
         PodOSSelectorNodeLabelDoesNotMatch SupplementalGroupsPolicyNotSupported SysctlForbidden
-        UnexpectedAdmissionError""",
+        UnexpectedAdmissionError VolumeAttachmentLimitExceeded""",
     failed_job: "BackoffLimitExceeded DeadlineExceeded FailedIndexes MaxFailedIndexesExceeded PodFailurePolicy",
     pod_condition_type: "DisruptionTarget AllContainersRestarting",
     pod_condition_reason: """
