@@ -1,7 +1,7 @@
 """Finds what a pod asks for that a plain user's node cannot give.
 
-A container that would then work on the wrong files, or without the capabilities that it adds, does not start. Other
-findings become Warning events of the pod.
+A container that would then work on the wrong files, as the wrong user, or without the capabilities that it adds, does
+not start. Other findings become Warning events of the pod.
 """
 
 import os
@@ -28,7 +28,7 @@ _POD_CAPABILITIES = frozenset({"ALL", "NET_ADMIN", "NET_RAW", "SYS_ADMIN", "SYS_
 
 
 def require(pod: v1.Pod, container: v1.Container, node: NodeSettings, plugins: ContainerConfig | None) -> None:
-    """Raise ContainerFailure if the container would find the machine's files or hostname in place of its own.
+    """Raise ContainerFailure if the container would get the machine's files, hostname or user in place of its own.
 
     ``plugins`` has what device plugins give it.
     """
@@ -40,13 +40,16 @@ def require(pod: v1.Pod, container: v1.Container, node: NodeSettings, plugins: C
             raise config_error(f"this node cannot mount {', '.join(needed)}: {_GET_USER_NAMESPACES}")
         if setting := _chosen_hostname(pod):
             raise config_error(f"this node cannot apply spec.{setting}: {_GET_USER_NAMESPACES}")
-    if not node.features.confines_files:
-        is_readonly = security.effective(pod, container).get("readOnlyRootFilesystem")
-        if setting := "readOnlyRootFilesystem" if is_readonly else _other_identity(pod, container):
+        if setting := _other_identity(pod, container):
             raise config_error(
-                f"this node cannot apply {setting}, and has no Landlock to keep the container from the machine's "
-                f"files: {_GET_USER_NAMESPACES}"
+                f"this node cannot apply {setting}: remove it to run as the node's user {os.geteuid()} and group "
+                f"{os.getegid()}; for others {_GET_USER_NAMESPACES}"
             )
+    if not node.features.confines_files and security.effective(pod, container).get("readOnlyRootFilesystem"):
+        raise config_error(
+            "this node cannot apply readOnlyRootFilesystem, and has no Landlock to keep the container from the "
+            f"machine's files: {_GET_USER_NAMESPACES}"
+        )
 
 
 def require_capabilities(pod: v1.Pod, container: v1.Container, node: NodeSettings, image: Image) -> None:
@@ -115,11 +118,6 @@ def met_by(pod: v1.Pod, node: NodeSettings) -> Iterator[tuple[str, str]]:
     if ignored := [name for name in node.features.unenforced_limits if _has_limit(pod, name)]:
         cause = "without root, that takes cgroup v2 and a systemd that delegates the controllers (see: mk8s doctor)"
         yield "LimitsNotEnforced", f"this pod's {' and '.join(ignored)} limits are not enforced: {cause}"
-    if not node.features.mounts_volumes and node.features.confines_files:
-        for container in spec.every_container(pod):
-            if other := _other_identity(pod, container):
-                loss = f"container {container['name']} runs as the node's user, and not with {other}"
-                yield "UserNotApplied", f"{loss}: {_GET_USER_NAMESPACES}"
 
 
 def _added_capabilities(container: v1.Container) -> set[str]:

@@ -106,7 +106,7 @@ QUOTED = {
     # Warning events whose type the derivation does not see beside their reason.
     warning: """
         AnnotationIgnored AnnotationInvalid NotServed CIDRNotAvailable
-        LimitsNotEnforced NoNodeNetworkRights UserNotApplied CertificateExpired CertificateOverdueForRefresh""",
+        LimitsNotEnforced NoNodeNetworkRights CertificateExpired CertificateOverdueForRefresh""",
     waiting_state: """
         CreateContainerConfigError CreateContainerError DeviceUnavailable ErrImagePull ImageInspectError
         ImagePullBackOff InvalidImageName PostStartHookError RestartingAllContainers RunContainerError""",
@@ -207,7 +207,7 @@ def test_every_warning_event_is_quoted(derived):
 
 
 def test_a_warning_is_quoted_beside_a_finding_that_does_not_cover_it():
-    assert "UserNotApplied" in said(warned(crashed(), "UserNotApplied", "the message"))
+    assert "LimitsNotEnforced" in said(warned(crashed(), "LimitsNotEnforced", "the message"))
     assert "the message" not in said(warned(crashed(), "BackOff", "the message"))
 
 

@@ -23,8 +23,6 @@ FEW = RuntimeFeatures(unenforced_limits=("cpu",), mounts_volumes=False)
         ({}, {"resources": {"limits": {"cpu": "1m"}}}, ["LimitsNotEnforced"]),
         ({}, {"resources": {"limits": {"cpu": "0"}}}, []),
         ({}, {"resources": {"limits": {"memory": "1Gi"}, "requests": {"cpu": "1"}}}, []),
-        ({"securityContext": {"runAsUser": os.geteuid() + 1}}, {}, ["UserNotApplied"]),
-        ({"securityContext": {"runAsUser": os.geteuid()}}, {}, []),
         ({"hostNetwork": True}, {"ports": [{"containerPort": 80}]}, ["NoNodeNetworkRights"]),
         ({}, {"ports": [{"containerPort": 80}]}, []),
     ],
@@ -64,8 +62,8 @@ def build(features, pod_fields, container_fields, plugins=None):
         (FEW, {"hostnameOverride": "db.example.org"}, {}, "apply spec.hostnameOverride"),
         (FEW, {"setHostnameAsFQDN": True, "subdomain": "all"}, {}, "apply spec.setHostnameAsFQDN"),
         (UNCONFINED, {}, {"securityContext": {"readOnlyRootFilesystem": True}}, "apply readOnlyRootFilesystem"),
-        (UNCONFINED, {"securityContext": {"runAsUser": os.geteuid() + 1}}, {}, "apply runAsUser"),
-        (UNCONFINED, {}, {"securityContext": {"runAsGroup": os.getegid() + 1}}, "apply runAsGroup"),
+        (FEW, {"securityContext": {"runAsUser": os.geteuid() + 1}}, {}, "apply runAsUser"),
+        (FEW, {}, {"securityContext": {"runAsGroup": os.getegid() + 1}}, "apply runAsGroup"),
     ],
 )
 def test_a_container_that_would_work_on_the_machines_files_does_not_start(
@@ -99,7 +97,7 @@ def test_a_plugins_device_needs_a_mount_too():
 
 @pytest.mark.parametrize(
     ("features", "context"),
-    [(FEW, {"readOnlyRootFilesystem": True, "runAsUser": os.geteuid() + 1}), (UNCONFINED, {"runAsUser": os.geteuid()})],
+    [(FEW, {"readOnlyRootFilesystem": True, "runAsUser": os.geteuid()}), (UNCONFINED, {"runAsUser": os.geteuid()})],
 )
 def test_a_container_without_mounts_of_its_own_starts_beside_one_that_has_some(features, context):
     fields = {"volumeMounts": [TOKEN], "securityContext": context}
