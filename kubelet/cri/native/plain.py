@@ -46,7 +46,8 @@ def rules(directory: str, state_directory: str, hide: Sequence[str], *, readonly
     roots = host.programs()
     # Elsewhere, the private files are another user's.
     own = [*(root for root in roots if os.access(root, os.W_OK)), private.LOCAL]
-    hidden = {*hide, *private.find(own, host.listings_directory(state_directory))}
+    listings = host.listings_directory(state_directory)
+    hidden = {*hide, *(private.find_for_user(own, listings) if os.geteuid() else private.find_afresh(own))}
     parents = {str(parent) for path in hidden for parent in Path(path).parents}
     programs = [part for root in roots for part in _without(root, hidden, parents)]
     return [

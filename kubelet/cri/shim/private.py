@@ -2,7 +2,8 @@
 
 ``/usr`` has some 100,000 files, too many to look at for each container. So listings are kept in a file for an hour.
 Each directory is listed again when it has changed, as it does with a new file. A file's new mode changes no directory,
-so the few that changed last are always listed again, and also the last few below ``/usr/local``.
+so the few that changed last are always listed again, and also the last few below ``/usr/local``. Only
+:func:`find` can miss a new mode for that hour.
 """
 
 from __future__ import annotations
@@ -18,21 +19,41 @@ FILE_PREFIX = "listing-"
 
 #: A directory's change time, and the paths of its subdirectories and of its private files.
 _Listing = tuple[int, list[str], list[str]]
+#: The user and group with whose files a directory is listed each time.
+_Owner = tuple[int, int] | None
 
 _PUBLIC_DIRECTORY = stat.S_IROTH | stat.S_IXOTH
 _ALWAYS_LISTED = 16
 _MAX_AGE_SECONDS = 3600
+_NEVER_CURRENT = -1  # in place of a change time
 
 
 def find(roots: list[str], cache_directory: str) -> list[str]:
     """Return the private files and the outermost private directories below ``roots``. Links are not followed."""
+    return _find(roots, f"{cache_directory}/{FILE_PREFIX}", None)
+
+
+def find_for_user(roots: list[str], cache_directory: str) -> list[str]:
+    """As :func:`find`, for a container that has only this process's user and group, whose files are always looked at.
+
+    The kernel refuses it the private files of others.
+    """
+    return _find(roots, f"{cache_directory}/{FILE_PREFIX}own-", (posix.geteuid(), posix.getegid()))
+
+
+def find_afresh(roots: list[str]) -> list[str]:
+    """As :func:`find`, but look at every file."""
+    return sorted(_search(roots, {}, None)[0])
+
+
+def _find(roots: list[str], prefix: str, owner: _Owner) -> list[str]:
     if not roots:
         return []
-    cache = f"{cache_directory}/{FILE_PREFIX}{''.join(roots).replace('/', '-')[1:][-200:]}"
+    cache = prefix + "".join(roots).replace("/", "-")[1:][-200:]
     listed_at, known = _load(cache)
     by_age = sorted(known, key=lambda path: known[path][0])
     recent = by_age[-_ALWAYS_LISTED:] + [path for path in by_age if _is_local(path)][-_ALWAYS_LISTED:]
-    private, listings = _search(roots, {path: known[path] for path in known.keys() - recent})
+    private, listings = _search(roots, {path: known[path] for path in known.keys() - recent}, owner)
     if listings != known:
         _save(cache, listed_at, listings)
     return sorted(private)
@@ -42,7 +63,7 @@ def _is_local(path: str) -> bool:
     return f"{path}/".startswith(f"{LOCAL}/")
 
 
-def _search(roots: list[str], known: dict[str, _Listing]) -> tuple[set[str], dict[str, _Listing]]:
+def _search(roots: list[str], known: dict[str, _Listing], owner: _Owner) -> tuple[set[str], dict[str, _Listing]]:
     """Return the private paths at and below ``roots``, and the present listings by directory."""
     listings: dict[str, _Listing] = {}
     private = set()
@@ -60,7 +81,7 @@ def _search(roots: list[str], known: dict[str, _Listing]) -> tuple[set[str], dic
                 continue
             listing = known.get(path)
             if listing is None or listing[0] != info.st_ctime_ns:
-                listing = (info.st_ctime_ns, *_list(path))
+                listing = _list(path, info.st_ctime_ns, owner)
         except FileNotFoundError, NotADirectoryError:  # a package is being removed
             continue
         except PermissionError:  # an access control list
@@ -72,20 +93,26 @@ def _search(roots: list[str], known: dict[str, _Listing]) -> tuple[set[str], dic
     return private, listings
 
 
-def _list(directory: str) -> tuple[list[str], list[str]]:
-    """Return the paths of a directory's subdirectories, and of its private files."""
+def _list(directory: str, changed: int, owner: _Owner) -> _Listing:
     directories = []
     private = []
-    with posix.scandir(directory) as entries:
-        for entry in entries:
+    fd = posix.open(directory, posix.O_RDONLY | posix.O_DIRECTORY | posix.O_CLOEXEC)  # spares a walk for each file
+    try:
+        for entry in list(posix.scandir(fd)):
             try:
                 if entry.is_dir(follow_symlinks=False):
-                    directories.append(entry.path)
-                elif not entry.is_symlink() and not entry.stat(follow_symlinks=False).st_mode & stat.S_IROTH:
-                    private.append(entry.path)
+                    directories.append(f"{directory}/{entry.name}")
+                elif not entry.is_symlink():
+                    info = entry.stat(follow_symlinks=False)
+                    if not info.st_mode & stat.S_IROTH:
+                        private.append(f"{directory}/{entry.name}")
+                    if owner and (info.st_uid == owner[0] or info.st_gid == owner[1]):
+                        changed = _NEVER_CURRENT
             except FileNotFoundError:
                 continue
-    return directories, private
+    finally:
+        posix.close(fd)
+    return changed, directories, private
 
 
 def _load(cache: str) -> tuple[float, dict[str, _Listing]]:

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from .specs import ContainerSpec
 
 _WALL = 0x40000000  # for waitpid: also a child that sends no SIGCHLD
+_NO_OWNER = 4294967294  # an id that no file has
 _ownerless: list[int] = []
 
 
@@ -54,7 +55,7 @@ def disown(spec: ContainerSpec, trees: dict[str, int]) -> set[str]:
         try:
             syscalls.map_users(tree, users)
             disowned.add(path)
-        except OSError:  # private_paths covers it
+        except OSError:  # guard or private_paths covers it
             continue
     posix.close(users)
     return disowned
@@ -81,39 +82,83 @@ def _namespace_without_owners() -> int:
         directory = f"/proc/{ours.recv(32).decode()}"
         for name in ("uid_map", "gid_map"):
             with open(f"{directory}/{name}", "wb", buffering=0) as file:
-                file.write(b"4294967294 4294967294 1")
+                file.write(f"{_NO_OWNER} {_NO_OWNER} 1".encode())
         return posix.open(f"{directory}/ns/user", posix.O_RDONLY | posix.O_CLOEXEC)
     finally:
         ours.close()
         posix.waitpid(holder, _WALL)
 
 
-def private_paths(spec: ContainerSpec, disowned: set[str]) -> list[str]:
-    """Return the paths to mask: the private ones in the program directories that are not ``disowned``.
+def guard(spec: ContainerSpec, trees: dict[str, int], disowned: set[str]) -> set[str]:
+    """Replace the mounts that are not ``disowned`` by overlays of a stranger's, and return the paths where that works.
+
+    An overlay opens a file only if whoever mounted it may do so too, so even root gets what the mode gives to others.
+    It takes root, and cannot be mapped for a pod with users of its own. Call in a private mount namespace.
+    """
+    wanted = [path for path in trees if path not in disowned]
+    if not wanted or spec["mode"] != "root" or spec["users"]:
+        return set()
+    guarded = set()
+    empty = spec["directory"] + "/empty"  # an overlay without an upper layer needs two lower ones
+    posix.mkdir(empty, 0o755)
+    below = paths.by_descriptor(posix.open(empty, paths.O_PATH | posix.O_CLOEXEC))
+    for path in wanted:
+        try:
+            _mount_as_stranger(below, f"lowerdir={path}:{below}")
+        except OSError:  # such as on two overlays already; private_paths covers it
+            continue
+        posix.close(trees[path])
+        trees[path] = syscalls.open_tree(empty, recursive=False)
+        syscalls.umount(empty)
+        guarded.add(path)
+    return guarded
+
+
+def _mount_as_stranger(target: str, options: str) -> None:
+    groups = posix.getgroups()
+    posix.setgroups([])
+    try:
+        syscalls.set_file_ids(_NO_OWNER, _NO_OWNER)
+        syscalls.mount("overlay", target, "overlay", syscalls.MS_RDONLY | syscalls.MS_NODEV, options)
+    finally:
+        syscalls.set_file_ids(posix.geteuid(), posix.getegid())
+        posix.setgroups(groups)
+        syscalls.prctl(syscalls.PR_SET_DUMPABLE, 0)  # a new identity may have allowed it
+
+
+def private_paths(spec: ContainerSpec, roots: list[str]) -> list[str]:
+    """Return the paths to mask: the private ones below ``roots``, which are in the program directories.
 
     Where the image has a file of its own, that covers the host's.
     """
-    roots = [path for path in spec["programs"] if path not in disowned]
     if roots and spec["mode"] == "user":
         # The pod has only its user's rights. That user's files are not among the distribution's.
-        roots = [path for path in roots if posix.access(path, posix.W_OK)] + [private.LOCAL]
+        own = [path for path in roots if posix.access(path, posix.W_OK)] + [private.LOCAL]
+        found = private.find_for_user(own, spec["listings"])
+    else:
+        found = private.find_afresh(roots)
     layers = [join(spec["layers"], name) for name in spec["lower"]]
-    found = private.find(roots, spec["listings"])
     return [path for path in found if not any(isfile(layer + path) for layer in layers)]
 
 
-def merge(spec: ContainerSpec, root: str, targets: dict[str, bool]) -> None:
+def merge(spec: ContainerSpec, root: str, targets: dict[str, bool], guarded: set[str]) -> list[str]:
     """Make the image's own files, and any missing mount points, appear inside the host's program directories below the
     container's ``root``.
 
     ``targets`` maps each mount point to whether it is a directory. Call after the program directories are
-    bind-mounted.
+    bind-mounted. Return the directories that have lost their :func:`guard`: the kernel stacks only two overlays, and
+    the host's own may be one.
     """
     layers = [join(spec["layers"], name) for name in spec["lower"]]
     if placeholders := _make_placeholders(spec, root, targets):
         layers.append(placeholders)
+    unguarded = []
     for path in spec["programs"]:
-        _merge_directory(spec, root, path, [layer for layer in layers if _has_directory(layer, path)])
+        for directory, holders in _to_merge(spec, root, path, [each for each in layers if _has_directory(each, path)]):
+            _mount_overlay(spec, root, directory, [*holders, "/" if path in guarded else root])
+            if path in guarded:
+                unguarded.append(directory)
+    return unguarded
 
 
 def _make_placeholders(spec: ContainerSpec, root: str, targets: dict[str, bool]) -> str:
@@ -169,37 +214,36 @@ def _has_directory(base: str, path: str) -> bool:
         posix.close(fd)
 
 
-def _merge_directory(spec: ContainerSpec, root: str, path: str, layers: list[str]) -> None:
-    """Make the contents that ``layers`` have at ``path`` visible in the container's ``root``.
+def _to_merge(spec: ContainerSpec, root: str, path: str, layers: list[str]) -> list[tuple[str, list[str]]]:
+    """Return the directories that need an overlay to show what ``layers`` have at ``path``, each with its layers.
 
-    If the layers have only subdirectories there that the host has too, recurse into those. Otherwise mount an
-    overlay on ``path``.
+    If the layers have only subdirectories there that the container's ``root`` has too, recurse into those.
     """
     children: dict[str, list[str]] = {}
     for layer in layers:
         for name in posix.listdir(layer + path):
             child = f"{path}/{name}"
             if not (_has_directory(layer, child) and _has_directory(root, child)):
-                _mount_overlay(spec, root, path, layers)
-                return
+                return [(path, layers)]
             children.setdefault(child, []).append(layer)
+    found = []
     for child, holders in children.items():
         if child not in spec["programs"]:  # those get their own turn
-            _merge_directory(spec, root, child, holders)
+            found += _to_merge(spec, root, child, holders)
+    return found
 
 
 def _mount_overlay(spec: ContainerSpec, root: str, path: str, layers: list[str]) -> None:
     """Cover ``path`` with a read-only overlay, then restore the program directories that were mounted below it."""
     below = [other for other in spec["programs"] if other.startswith(path + "/")]
     nested = {other: syscalls.open_tree(paths.by_descriptor(paths.inside(root, other))) for other in below}
-    lower = [paths.beneath(base, path) for base in (*layers, root)]
+    lower = [paths.beneath(base, path) for base in layers]
+    target = paths.by_descriptor(paths.beneath(root, path))
     options = "lowerdir=" + ":".join(map(paths.by_descriptor, lower))
     if spec["mode"] == "user":
         options += ",userxattr"
     try:
-        syscalls.mount(
-            "overlay", paths.by_descriptor(lower[-1]), "overlay", syscalls.MS_RDONLY | syscalls.MS_NODEV, options
-        )
+        syscalls.mount("overlay", target, "overlay", syscalls.MS_RDONLY | syscalls.MS_NODEV, options)
     except OSError as error:
         reason = "the host's directory is read-only, and an overlay on it failed; without root it may have no submounts"
         raise OSError(

@@ -85,7 +85,9 @@ class Sources:
             for tree in self.programs.values():
                 syscalls.make_readonly(tree, recursive=True)
         self.disowned = programs.disown(spec, self.programs)
-        self.private = programs.private_paths(spec, self.disowned)
+        self.guarded = programs.guard(spec, self.programs, self.disowned)
+        self.closed = self.disowned | self.guarded  # the kernel refuses their private files
+        self.private = programs.private_paths(spec, [path for path in self.programs if path not in self.closed])
 
 
 def _clone_volumes(spec: ContainerSpec, wanted: str) -> Trees:
@@ -128,7 +130,7 @@ def build(
         try:
             mounts.mask(root, path, null, "size=4k,mode=000")
         except PermissionError:
-            if not any(path.startswith(directory + "/") for directory in sources.disowned):  # else nobody gets there
+            if not any(path.startswith(directory + "/") for directory in sources.closed):  # else nobody gets there
                 raise
     for each in sorted(spec["mounts"], key=lambda each: _depth(each["target"])):
         target = each["target"]
@@ -209,7 +211,8 @@ def assemble(spec: ContainerSpec, sources: Sources, note: Callable[[str], None])
         _mount_volume(inside(root, "/"), path, tree, True, "PRIVATE")
     if sources.programs:
         targets = {target: stat.S_ISDIR(posix.fstat(tree).st_mode) for target, tree in sources.volumes.items()}
-        programs.merge(spec, root, {spec["cwd"]: True, **targets})
+        unguarded = programs.merge(spec, root, {spec["cwd"]: True, **targets}, sources.guarded)
+        sources.private += programs.private_paths(spec, unguarded)
     return root
 
 

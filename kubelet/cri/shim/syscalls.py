@@ -321,6 +321,14 @@ class _CapData(ctypes.Structure):
 _CAPABILITY_VERSION_3 = 0x20080522
 
 
+def set_file_ids(uid: int, gid: int) -> None:
+    """Set the ids by which files are checked. With a uid other than 0, root's capabilities over files are suspended."""
+    for function, number in ((_libc.setfsgid, gid), (_libc.setfsuid, uid)):
+        function(ctypes.c_uint32(number))
+        if function(ctypes.c_uint32(number)) & 0xFFFFFFFF != number:  # it returns the previous id, and no error
+            raise OSError(1, f"cannot take the id {number} for files")
+
+
 def capget() -> int:
     """Return the permitted capabilities of this process as a bit mask."""
     header = _CapHeader(_CAPABILITY_VERSION_3, 0)

@@ -58,11 +58,23 @@ def test_new_files_and_modes_are_found_deep_in_the_distributions_files_too(usr, 
     assert found(usr) == ["data", "etc/key", "etc/later", "etc/public"]
 
 
+def test_a_new_mode_of_the_users_own_file_is_found_in_an_old_directory(usr, monkeypatch):
+    monkeypatch.setattr(private, "_ALWAYS_LISTED", 1)
+    (usr / "newer").mkdir()
+    (usr / "newer").chmod(0o755)
+    while (usr / "newer").stat().st_ctime_ns <= (usr / "etc").stat().st_ctime_ns:  # the kernel's clock is coarse
+        os.utime(usr / "newer")
+    public = usr / "etc/public"
+    assert str(public) not in private.find_for_user([str(usr)], str(usr.parent))
+    public.chmod(0o600)
+    assert str(public) in private.find_for_user([str(usr)], str(usr.parent))
+
+
 def test_an_old_directory_is_listed_once_an_hour(usr, monkeypatch):
     monkeypatch.setattr(private, "_ALWAYS_LISTED", 1)
     listed = []
     list_directory = private._list
-    monkeypatch.setattr(private, "_list", lambda path: listed.append(path) or list_directory(path))
+    monkeypatch.setattr(private, "_list", lambda path, *rest: listed.append(path) or list_directory(path, *rest))
     assert found(usr) == found(usr) == ["data", "etc/key"]
     assert len(listed) == 2 + 1
     later = time.time() + 3601
