@@ -31,6 +31,7 @@ from minik8s.kubelet.pods.policywait import PolicyWait
 from minik8s.kubelet.shutdown.phases import periods
 from minik8s.kubelet.status.manager import StatusManager
 from minik8s.kubelet.volumes import propagation
+from minik8s.util.host import system
 from minik8s.util.linux import netns
 from minik8s.util.linux.privileges import has_root
 
@@ -112,7 +113,7 @@ def node_settings(
         cpus=cpus.cpuset_for if cpus is not None else None,
         cdi_devices=devices.cdi_devices,
         require_propagation=partial(propagation.require, is_native=endpoint.startswith("native")),
-        grants_network_rights=os.geteuid() == 0 or is_docker(endpoint),
+        grants_network_rights=os.geteuid() == 0 or is_docker(endpoint) or (system.LINUX and netns.has_own_root()),
         knows_addresses=lambda: has_pod_network and not pod_cidr.is_pending,
     )
 

@@ -20,7 +20,7 @@ _COMPLETION_INDEX = "batch.kubernetes.io/job-completion-index"
 _GET_USER_NAMESPACES = "without root, that takes user namespaces (see: mk8s doctor)"
 _NO_NETWORK_RIGHTS = (
     "this hostNetwork pod cannot change the node's network, open raw sockets or listen on ports below 1024: "
-    "that takes root, or a rootless cluster with subordinate ids (see: mk8s doctor)"
+    "that takes a node with a network of its own (see: mk8s doctor); if it has one, run mk8s down and mk8s up"
 )
 _GET_SUBORDINATE_IDS = "that takes subordinate ids (see: mk8s doctor)"
 #: These apply to a pod only in its own user namespace, which has only user and group 0.
@@ -115,6 +115,9 @@ def met_by(pod: v1.Pod, node: NodeSettings) -> Iterator[tuple[str, str]]:
     """Yield the reason and message of each limitation of the node that affects the pod."""
     if not node.grants_network_rights and _needs_network_rights(pod):
         yield "NoNodeNetworkRights", _NO_NETWORK_RIGHTS
+    elif node.features.has_one_user and _other_user_needs_low_port(pod):
+        loss = "in this hostNetwork pod only root can listen on ports below 1024: set runAsUser and runAsGroup to 0"
+        yield "NoNodeNetworkRights", f"{loss}; for another user, {_GET_SUBORDINATE_IDS}"
     if ignored := [name for name in node.features.unenforced_limits if _has_limit(pod, name)]:
         cause = "without root, that takes cgroup v2 and a systemd that delegates the controllers (see: mk8s doctor)"
         yield "LimitsNotEnforced", f"this pod's {' and '.join(ignored)} limits are not enforced: {cause}"
@@ -135,8 +138,15 @@ def _needs_network_rights(pod: v1.Pod) -> bool:
     """Return whether a pod asks for privileges on the node's network, or for one of its low ports."""
     if not spec.is_host_network(pod):
         return False
-    for container in spec.every_container(pod):
-        has_low_port = any(port["containerPort"] < _FIRST_UNPRIVILEGED_PORT for port in container.get("ports") or ())
-        if _added_capabilities(container) & {"ALL", "NET_ADMIN", "NET_RAW"} or has_low_port:
-            return True
-    return False
+    wanted = {"ALL", "NET_ADMIN", "NET_RAW"}
+    return any(_added_capabilities(each) & wanted or _has_low_port(each) for each in spec.every_container(pod))
+
+
+def _other_user_needs_low_port(pod: v1.Pod) -> bool:
+    """Return whether a user or group other than 0, which has a nested user namespace, names a node's low port."""
+    contexts = (security.effective(pod, each) for each in spec.every_container(pod) if _has_low_port(each))
+    return spec.is_host_network(pod) and any(each.get("runAsUser") or each.get("runAsGroup") for each in contexts)
+
+
+def _has_low_port(container: v1.Container) -> bool:
+    return any(port["containerPort"] < _FIRST_UNPRIVILEGED_PORT for port in container.get("ports") or ())

@@ -132,6 +132,33 @@ def test_rootless_cluster_answers_after_an_upgrade(plain: Running) -> None:
     assert re.search(rf"plain +running +{RELEASE} +[1-9]\S* MB", plain.mk8s("clusters").stdout)
 
 
+@pytest.mark.binary("ip")
+def test_a_host_network_pod_has_its_capabilities_in_the_nodes_network_without_subordinate_ids(plain: Running) -> None:
+    plain.up("--nodes", "1")
+    bind = "import socket; socket.create_server(('', 81)); socket.socket(socket.AF_PACKET, socket.SOCK_RAW)"
+    script = f'ip address add 192.0.2.7/32 dev lo && python3 -c "{bind}" && touch /done; exec sleep 600'
+    container = {"image": "mk8s.local/host", "command": ["sleep", "600"]}
+    agent = {"command": ["sh", "-c", script], "readinessProbe": {"exec": {"command": ["test", "-e", "/done"]}}}
+    containers = [
+        container | agent | {"name": "agent", "securityContext": {"capabilities": {"add": ["NET_ADMIN"]}}},
+        container | {"name": "other", "securityContext": {"runAsUser": 101}},
+    ]
+    plugin = {"name": "plugin", "securityContext": {"privileged": True}}
+    mounts = [{"name": "plugins", "mountPath": "/plugins", "mountPropagation": "Bidirectional"}]
+    containers.append(container | plugin | {"volumeMounts": mounts})
+    spec = {"hostNetwork": True, "hostPID": True, "terminationGracePeriodSeconds": 0, "containers": containers}
+    spec["volumes"] = [{"name": "plugins", "hostPath": {"path": "/var/lib/kubelet/plugins"}}]
+    plain.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "agent"}, "spec": spec})
+    waited = plain.mk8s("wait", "--for=condition=Ready", "pod/agent", "--timeout=120s", check=False)
+    assert not waited.returncode, (
+        plain.mk8s("describe", "pod/agent").stdout + plain.mk8s("logs", "agent", check=False).stdout
+    )
+    look = ("--", "sh", "-c", "id -u; ip -br address show lo | grep -o 192.0.2.7")
+    assert plain.mk8s("exec", "agent", "-c", "agent", *look).stdout.split() == ["0", "192.0.2.7"]
+    assert plain.mk8s("exec", "agent", "-c", "other", *look).stdout.split() == ["101", "192.0.2.7"]
+    assert "NoNodeNetworkRights" not in plain.mk8s("get", "events").stdout
+
+
 def test_up_of_a_running_rootless_cluster_keeps_the_ports_of_an_addon_that_is_off(plain: Running, tmp_path: Path):
     (tmp_path / "cluster.yaml").write_text("addons: {ingress: false}")
     plain.up("--config", str(tmp_path / "cluster.yaml"))

@@ -62,6 +62,7 @@ def pause_spec(sandbox: Sandbox, state_dir: str) -> PauseSpec:
         "users": not config.host_users,
         "other_users": other_users() if sandbox.mode == "user" else 0,
         "node_users": _stays_in_user_namespace(sandbox),
+        "network_users": _joins_owner_of_network(sandbox),
         "mark": f"{state_dir}:{sandbox.id}",
         "hostname": config.hostname,
         "shm_size": SHM_SIZE if "ipc" in namespaces else 0,
@@ -80,6 +81,12 @@ def _stays_in_user_namespace(sandbox: Sandbox) -> bool:
     """
     has_node_network = sandbox.config.network is NamespaceMode.NODE
     return sandbox.mode == "user" and has_node_network and other_users() > 0 and netns.can_configure()
+
+
+def _joins_owner_of_network(sandbox: Sandbox) -> bool:
+    """Return whether a pod runs in the user namespace that owns the node's network where the cluster has no user 0."""
+    has_node_network = sandbox.config.network is NamespaceMode.NODE
+    return sandbox.mode == "user" and has_node_network and not other_users() and netns.has_own_root()
 
 
 def _default_sysctls(sandbox: Sandbox) -> dict[str, str]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import posix
 
-from . import identity, launch, rootfs, syscalls, users, wire
+from . import identity, launch, rootfs, singleuser, syscalls, users, wire
 from .syscalls import MS_BIND, MS_NODEV, MS_NOEXEC, MS_NOSUID, MS_PRIVATE, MS_RDONLY, MS_REC, MS_REMOUNT, mount
 
 TYPE_CHECKING = False
@@ -35,6 +35,9 @@ def main(spec: PauseSpec, sync: Any) -> NoReturn:
         if spec["other_users"]:
             if not spec["node_users"]:
                 users.enter_with_all(spec["other_users"])
+            new = [kind for kind in new if kind != "user"]
+        elif spec["network_users"]:
+            singleuser.join_owner_of("/proc/self/ns/net")
             new = [kind for kind in new if kind != "user"]
         _create_namespaces(new, users.enter_new() if spec["users"] else 0, sync)
         if "uts" in spec["new"] and spec["hostname"]:

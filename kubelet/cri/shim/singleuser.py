@@ -106,9 +106,14 @@ def _mapped_id(path: str) -> int:
 def join_pod_of(container: int) -> Namespace:
     """Join the pod's user namespace, which owns the others of the process ``container``, and return that one's own."""
     own = posix.open(f"/proc/{container}/ns/user", posix.O_RDONLY)
-    uts = posix.open(f"/proc/{container}/ns/uts", posix.O_RDONLY)
-    pod = fcntl.ioctl(uts, _NS_GET_USERNS)
-    syscalls.setns(pod, syscalls.CLONE_NEWUSER)
-    posix.close(pod)
-    posix.close(uts)
+    join_owner_of(f"/proc/{container}/ns/uts")
     return Namespace(own)
+
+
+def join_owner_of(path: str) -> None:
+    """Join the user namespace that owns the namespace at ``path``."""
+    owned = posix.open(path, posix.O_RDONLY)
+    owner = fcntl.ioctl(owned, _NS_GET_USERNS)
+    syscalls.setns(owner, syscalls.CLONE_NEWUSER)
+    posix.close(owner)
+    posix.close(owned)

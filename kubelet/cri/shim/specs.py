@@ -122,6 +122,7 @@ class PauseSpec(TypedDict):
     users: bool  # whether the pod has its own user namespace
     other_users: int  # the number of subordinate ids of a rootless cluster
     node_users: bool  # whether the pod stays in the user namespace of that cluster
+    network_users: bool  # whether, without subordinate ids, it joins the one that owns the node's network
     hostname: str
     shm_size: int  # of /dev/shm, in bytes; 0 for none
     default_sysctls: dict[str, str]  # to set where possible, by their paths below /proc/sys

@@ -100,8 +100,11 @@ def enter_new(path: Path) -> None:
     syscalls.mount(_CURRENT, str(path), flags=syscalls.MS_BIND, action=f"mount {path}")
 
 
-def create(path: Path) -> None:
-    """Create a named network namespace, compatible with ``ip netns add``."""
+def create(path: Path, *, own_root: bool = False) -> None:
+    """Create a named network namespace, compatible with ``ip netns add``.
+
+    With ``own_root`` it belongs to a new user namespace, in which our user is root, if the machine allows one.
+    """
     path.parent.mkdir(mode=0o755, exist_ok=True)
     folder = str(path.parent)
     lock = os.open(path.parent, os.O_RDONLY | os.O_CLOEXEC)
@@ -116,8 +119,28 @@ def create(path: Path) -> None:
                 syscalls.mount("", folder, flags=syscalls.MS_SHARED | syscalls.MS_REC, action=f"share {folder}")
     finally:
         os.close(lock)
+    if own_root and _create_with_own_root(path):
+        return
     with _restored():
         enter_new(path)
+
+
+def _create_with_own_root(path: Path) -> bool:
+    """Return whether it worked. A process with threads cannot create a user namespace, so a program holds both."""
+    from subprocess import DEVNULL, PIPE, Popen  # noqa: PLC0415 - most processes only enter namespaces
+
+    command = ["unshare", "--user", "--map-root-user", "--net", "/bin/sh", "-c", "echo; read end"]
+    try:
+        holder = Popen(command, stdin=PIPE, stdout=PIPE, stderr=DEVNULL)
+    except FileNotFoundError:
+        return False
+    with holder:
+        assert holder.stdout
+        if not holder.stdout.readline():
+            return False
+        path.touch(0)
+        syscalls.mount(f"/proc/{holder.pid}/ns/net", str(path), flags=syscalls.MS_BIND, action=f"mount {path}")
+    return True
 
 
 def delete(path: Path) -> None:
@@ -128,21 +151,29 @@ def delete(path: Path) -> None:
 
 
 def can_configure() -> bool:
-    """Return whether this process may configure its network namespace: it has the capabilities, and its user namespace
-    owns the network.
+    """Return whether this process may configure its network namespace: it has the capabilities, and its user namespace,
+    or one below it, owns the network.
     """
     status = Path("/proc/self/status").read_text().splitlines()
     [effective] = [line.removeprefix("CapEff:") for line in status if line.startswith("CapEff:")]
-    if int(effective, 16) & _NEEDED_CAPABILITIES != _NEEDED_CAPABILITIES:
-        return False
+    return int(effective, 16) & _NEEDED_CAPABILITIES == _NEEDED_CAPABILITIES and _owner() is not None
+
+
+def has_own_root() -> bool:
+    """Return whether this process's network belongs to a user namespace below its own, as :func:`create` can make."""
+    return _owner() not in (None, os.stat("/proc/self/ns/user").st_ino)
+
+
+def _owner() -> int | None:
+    """Return the inode of the user namespace that owns this process's network; None if that is above its own."""
     network = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     try:
         owner = fcntl.ioctl(network, _NS_GET_USERNS)
-    except PermissionError:  # owned by an ancestor user namespace
-        return False
+    except PermissionError:
+        return None
     finally:
         os.close(network)
     try:
-        return os.fstat(owner).st_ino == os.stat("/proc/self/ns/user").st_ino
+        return os.fstat(owner).st_ino
     finally:
         os.close(owner)

@@ -35,6 +35,14 @@ def test_only_what_the_pod_asks_for_is_named(pod_fields, container_fields, reaso
     assert not list(limitations.met_by(pod, NodeSettings("n", [], layout)))
 
 
+@pytest.mark.parametrize(("user", "reasons"), [(0, []), (101, ["NoNodeNetworkRights"])])
+def test_with_one_id_only_root_has_the_nodes_low_ports(user, reasons):
+    container = {"name": "main", "ports": [{"containerPort": 80}], "securityContext": {"runAsUser": user}}
+    node = NodeSettings("n", [], Layout("/node", on_disk=False), features=RuntimeFeatures(has_one_user=True))
+    met = limitations.met_by({"spec": {"hostNetwork": True, "containers": [container]}}, node)
+    assert [reason for reason, _ in met] == reasons
+
+
 TOKEN = {"name": "kube-api-access-x", "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount"}
 UNCONFINED = RuntimeFeatures(mounts_volumes=False, confines_files=False)
 

@@ -369,7 +369,7 @@ def ensure_nodes(spec: Spec, nodes: list[str], links: dict[str, dict[str, Any]] 
             bridge = index_of(netlink, spec.bridge)
             if not _is_namespace(path) or spec.link(node) not in links:
                 remove_node(spec, node)
-                netns.create(path)
+                netns.create(path, own_root=os.geteuid() != 0)  # for hostNetwork pods, if the cluster has no user 0
                 with path.open("rb") as namespace:
                     netlink.add_veth(spec.link(node), "eth0", namespace.fileno(), mtu=MTU, master=bridge)
             netlink.set_up(index_of(netlink, spec.link(node)), master=bridge)
