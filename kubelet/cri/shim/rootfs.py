@@ -78,6 +78,7 @@ class Sources:
         self.volumes |= _clone_volumes(spec, "HOST_TO_CONTAINER")
         mount("", "/", "", MS_REC | MS_PRIVATE)
         self.volumes |= _clone_volumes(spec, "PRIVATE")
+        self.cgroups = _clone_own_cgroups(spec)
         # Submounts are excluded, except in a user namespace, where the kernel forbids uncovering them.
         recursive = spec["mode"] == "user"
         self.programs = {path: syscalls.open_tree(path, recursive=recursive) for path in spec["programs"]}
@@ -120,7 +121,7 @@ def build(
         spec["user"], spec["group"], spec["groups"], strict=spec["strict_groups"], root=root
     )
     _mount_proc(root, spec)
-    _mount_sys(root, spec)
+    _mount_sys(root, spec, sources.cgroups)
     devices = dev.create(root, spec, shm)
     null = paths.beneath(devices, "null")  # opened now, since a volume may cover it
     dev.reopen_stdin(null)
@@ -330,14 +331,23 @@ def _has_own_pids() -> bool:
 
 
 def keeps_cgroup_namespace(spec: ContainerSpec) -> bool:
-    """Return whether a container with cgroups stays in the node's cgroup namespace, as a privileged one does upstream.
+    """Return whether a container with cgroups stays in the node's cgroup namespace, as a privileged one does."""
+    return spec["privileged"] and bool(spec["cgroups"])
 
-    One in a user namespace cannot: it may mount only the cgroups of a namespace that it owns.
+
+def _clone_own_cgroups(spec: ContainerSpec) -> Trees:
+    """Return a container's v1 cgroups by the name of their hierarchy, if it cannot mount those itself.
+
+    A user namespace may mount only the cgroups of a namespace that it owns.
     """
-    return spec["privileged"] and bool(spec["cgroups"]) and spec["mode"] == "root" and not spec["users"]
+    if not spec["users"] or not keeps_cgroup_namespace(spec):
+        return {}
+    own = {posix.stat(directory).st_dev: directory for directory in spec["cgroups"]}
+    names = [view["name"] for view in spec["cgroup_view"] if view["type"] == "cgroup"]
+    return {name: syscalls.open_tree(own[posix.stat(f"{_CGROUPS}/{name.split(',')[0]}").st_dev]) for name in names}
 
 
-def _mount_sys(root: str, spec: ContainerSpec) -> None:
+def _mount_sys(root: str, spec: ContainerSpec, own_cgroups: Trees) -> None:
     """Mount ``/sys`` and ``/sys/fs/cgroup``, read-only unless the container is privileged."""
     flags = MS_NOSUID | MS_NODEV | MS_NOEXEC | (0 if spec["privileged"] else MS_RDONLY)
     target = mounts.ordinary_directory(root, "/sys")
@@ -359,6 +369,7 @@ def _mount_sys(root: str, spec: ContainerSpec) -> None:
     mount_point = inside(root, _CGROUPS)
     if views[0]["type"] == "cgroup2" and keeps_cgroup_namespace(spec):
         # A new mount in the host's namespace would reset the options of the host's, such as nsdelegate.
+        # A user namespace may not make one at all.
         mount(_CGROUPS, mount_point, "", MS_BIND | MS_REC)
         return
     if views[0]["type"] == "cgroup2":
@@ -369,9 +380,12 @@ def _mount_sys(root: str, spec: ContainerSpec) -> None:
     for view in views:
         name = view["name"]
         hierarchy = mounts.create_mount_point(root, f"{_CGROUPS}/{name}", directory=True)
-        mount("cgroup", hierarchy, view["type"], flags, view["options"])
-        if keeps_cgroup_namespace(spec):
-            _show_own_cgroup(root, f"{_CGROUPS}/{name}", view["options"])
+        if own_cgroups:
+            syscalls.move_mount(own_cgroups[name], hierarchy)
+        else:
+            mount("cgroup", hierarchy, view["type"], flags, view["options"])
+            if keeps_cgroup_namespace(spec):
+                _show_own_cgroup(root, f"{_CGROUPS}/{name}", view["options"])
         if "," in name:  # cpu,cpuacct: programs look for each controller by its own name
             for controller in name.split(","):
                 posix.symlink(name, f"{inside(root, _CGROUPS)}/{controller}")

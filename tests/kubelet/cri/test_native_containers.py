@@ -305,11 +305,12 @@ async def test_capabilities_are_added_and_dropped(native: Node) -> None:
     assert int(with_admin, 16) >> 12 & 1 == 1
 
 
-async def test_a_privileged_container_stays_in_the_nodes_cgroup_namespace(native: Node) -> None:
+@pytest.mark.parametrize("host_users", [True, False])
+async def test_a_privileged_container_stays_in_the_nodes_cgroup_namespace(native: Node, host_users: bool) -> None:
     own = "cat memory/memory.limit_in_bytes 2>/dev/null || cat .$(sed -n 's/^0:://p' /proc/self/cgroup)/memory.max"
     script = f"readlink /proc/self/ns/cgroup; cd /sys/fs/cgroup; {own}"
     resources = LinuxResources(memory_limit_in_bytes=64 << 20)
-    sandbox = await native.sandbox()
+    sandbox = await native.sandbox(host_users=host_users)
     for privileged in (True, False):
         security = SecurityContext(privileged=privileged)
         container = await native.run(sandbox, "sleep 60", f"c-{privileged}", security=security, resources=resources)

@@ -78,7 +78,7 @@ CAPABLE = {
 }
 
 
-def run(home, cases, *, subordinate_ids):
+def run(home, cases, *, subordinate_ids, machine=()):
     """With ``subordinate_ids`` the node has namespaces as ``up`` makes them; we write the maps in newuidmap's place."""
     write_server_image(home / "home" / "image.tar", "server:1")
     (home / "script.py").write_text(SCRIPT)
@@ -86,6 +86,9 @@ def run(home, cases, *, subordinate_ids):
     if subordinate_ids:
         command = ["unshare", "--user", "--mount", "--net", "sh", "-c", 'echo; read go; exec "$@"', "sh", *command]
     user = {"user": NOBODY, "group": NOBODY, "extra_groups": []}
+    if machine:  # a command of root's that prepares it
+        command = [*machine, "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups", *command]
+        user = {}
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     with subprocess.Popen(command, env={"PATH": os.environ["PATH"]}, cwd="/", text=True, **user, **pipes) as node:
         try:
@@ -128,6 +131,31 @@ def test_with_subordinate_ids_images_run_as_they_do_for_root(home):
     assert_read_only(said["sys"]["log"])
     assert_read_only(said["sys-of-node"]["log"])
     assert said["left"] == [], "a server that dropped its privileges ends with its node"
+
+
+#: Runs a command on cgroup v2, in a unit that is delegated to nobody, and removes that.
+DELEGATED = f"""
+set -e; mount --bind /sys/fs/cgroup/unified /mnt; umount -l /sys/fs/cgroup; mount --move /mnt /sys/fs/cgroup
+own=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup); unit=$own/mk8s-test-$$.scope
+mkdir $unit; trap 'echo $$ >$own/cgroup.procs; find $unit -depth -type d -delete || true' EXIT
+chown -R {NOBODY} $unit; echo $$ >$unit/cgroup.procs; "$@"
+"""
+
+
+@pytest.mark.binary("setpriv")
+def test_a_privileged_container_stays_in_the_nodes_cgroup_namespace(home):
+    if not os.access("/sys/fs/cgroup/unified/cgroup.procs", os.W_OK):
+        pytest.skip("the test needs a hierarchy of cgroup v2 beside those of v1, in which nothing is limited")
+    look = (
+        "readlink /proc/self/ns/cgroup; grep -cx $$ /sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)/cgroup.procs"
+    )
+    serve = {"command": ["sh", "-c", "echo serving; exec sleep 600"], "exec": look}
+    cases = {"privileged": serve | {"security": {"privileged": True}}, "ordinary": serve}
+    said = run(home, cases, subordinate_ids=False, machine=["unshare", "--mount", "sh", "-c", DELEGATED, "sh"])
+    nodes = os.readlink("/proc/self/ns/cgroup")
+    assert said["privileged"]["exec"] == [nodes, "1"]
+    assert said["ordinary"]["exec"][0] != nodes
+    assert said["ordinary"]["exec"][1:] == ["1"]
 
 
 def in_one_pod(user, script, *capabilities):
