@@ -1,6 +1,7 @@
 """Kills a container that exceeds its memory limit, on a node where no cgroup does that.
 
 Anonymous memory counts, and shared memory that is mapped for writing. A cgroup would reclaim the file cache.
+The files of a pod's tmpfs count against the limit of the whole pod, since no sample tells who wrote them.
 Usage is sampled, so a short peak goes unnoticed.
 The native runtime lets programs read the limit (:mod:`kubelet.cri.native.limitview`).
 """
@@ -19,9 +20,11 @@ from minik8s.kubelet import migrations
 from minik8s.kubelet.container import labels, resources
 from minik8s.kubelet.cri.native import usage
 from minik8s.kubelet.criapi import ContainerStatus, ProcessLookup, RuntimeFeatures, RuntimeService
+from minik8s.kubelet.eviction import memoryfiles
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pleg import endings
 from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.volumes.memory import pod_memory_limit
 
 log = logging.getLogger(__name__)
 
@@ -52,6 +55,7 @@ class _Budget(NamedTuple):
     pod: v1.Pod
     limit: int
     containers: list[ContainerStatus]
+    with_files: bool = False  # whether the pod's files in memory count too
 
 
 class OomKiller:
@@ -91,14 +95,20 @@ class OomKiller:
     def _budgets(self) -> list[_Budget]:
         """Return the limits of running containers, each pod's last. Those that an earlier release started have none."""
         running = defaultdict(list)
+        exempt = set()
         for container in self._cache.running():
             if migrations.is_memory_limited(container):
                 running[labels.pod_uid(container)].append(container)
+            else:
+                exempt.add(labels.pod_uid(container))
         budgets = []
         for pod in self._pods() if running else ():
             containers = running[pod["metadata"]["uid"]]
-            budgets += [_Budget(pod, _limit(pod, container), [container]) for container in containers]
+            own = [_Budget(pod, _limit(pod, container), [container]) for container in containers]
+            budgets += own
             budgets.append(_Budget(pod, resources.pod_level_limits(pod).get("memory", 0), containers))
+            if containers and pod["metadata"]["uid"] not in exempt:
+                budgets.append(_Budget(pod, _whole_limit(pod, own), containers, with_files=True))
         return [budget for budget in budgets if budget.limit and budget.containers]
 
     def _processes(self, container: ContainerStatus) -> list[int]:
@@ -107,8 +117,17 @@ class OomKiller:
 
     def _may_exceed(self, budget: _Budget) -> bool:
         """Compare the limit with a sum that is cheap, but counts a page for each of the forks that share it."""
+        files = sum(self._files(budget).values())
+        if budget.with_files and not files:  # the other budgets decide
+            return False
         pids = [pid for container in budget.containers for pid in self._processes(container)]
-        return usage.upper_bound(pids) > budget.limit
+        return usage.upper_bound(pids) + files > budget.limit
+
+    def _files(self, budget: _Budget) -> dict[int, int]:
+        if not budget.with_files:
+            return {}
+        pids = {labels.container_name(each): self._pids[each.id] for each in budget.containers}
+        return memoryfiles.sizes(budget.pod, self._layout, pids)
 
     async def _victim(self, budget: _Budget) -> ContainerStatus | None:
         """Return the largest container if two samples show that the budget is exceeded.
@@ -116,25 +135,40 @@ class OomKiller:
         Each process counts with its smaller sample. A fork or an exit during one sample can count a page twice, and
         so does a child of ``vfork`` until its ``exec``.
         """
-        first = await self._sample(budget)
-        if sum(sum(sizes.values()) for sizes in first) <= budget.limit:
+        first, first_files = await self._sample(budget)
+        if sum(sum(sizes.values()) for sizes in first) + first_files <= budget.limit:
             return None
         await asyncio.sleep(_CONFIRM_SECONDS)
-        second = await self._sample(budget)
+        second, second_files = await self._sample(budget)
         pairs = zip(first, second, strict=True)
         totals = [sum(min(size, earlier.get(pid, 0)) for pid, size in later.items()) for earlier, later in pairs]
         current = [(each.limit, each.containers) for each in self._budgets()]
         is_current = (budget.limit, budget.containers) in current  # a resize may have raised the limit
-        return budget.containers[totals.index(max(totals))] if is_current and sum(totals) > budget.limit else None
+        is_exceeded = sum(totals) + min(first_files, second_files) > budget.limit
+        return budget.containers[totals.index(max(totals))] if is_current and is_exceeded else None
 
-    async def _sample(self, budget: _Budget) -> list[dict[int, int]]:
-        return await asyncio.to_thread(lambda: [usage.charged(self._processes(each)) for each in budget.containers])
+    async def _sample(self, budget: _Budget) -> tuple[list[dict[int, int]], int]:
+        """Return the bytes of each container's processes, and those of the pod's files."""
+
+        def measure() -> tuple[list[dict[int, int]], int]:
+            files = self._files(budget)
+            return [usage.charged(self._processes(each), files) for each in budget.containers], sum(files.values())
+
+        return await asyncio.to_thread(measure)
 
     async def _kill(self, container: ContainerStatus) -> None:
         log.info("killing container %s, which exceeds a memory limit", container.id[:12])
         endings.record_oom_kill(self._layout, container)
         await self._runtime.stop_container(container.id, 0)
         await self._cache.refresh(container.pod_sandbox_id, container.id)
+
+
+def _whole_limit(pod: v1.Pod, own: list[_Budget]) -> int:
+    """Return the limit that a pod's cgroup would have, or 0. ``own`` are its containers', which a resize sets later."""
+    limit = pod_memory_limit(pod)
+    if not limit or resources.pod_level_limits(pod).get("memory"):
+        return limit
+    return max(limit, sum(budget.limit for budget in own))
 
 
 def _limit(pod: v1.Pod, container: ContainerStatus) -> int:

@@ -3,6 +3,7 @@
 import errno
 import os
 import re
+from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -11,8 +12,8 @@ from minik8s.kubelet.cri.native.cgroups import Cgroups
 
 _ENDED = (FileNotFoundError, ProcessLookupError)
 _RESIDENT_SHMEM = re.compile(rb"^RssShmem:\s+(\d+)", re.MULTILINE)
-#: In ``smaps``, the proportional size of a mapping that is shared and writable.
-_WRITABLE_SHARE = re.compile(rb"^\S+ rw.s .*\n(?:[A-Z].*\n)*?Pss:\s+(\d+)", re.MULTILINE)
+#: In ``smaps``, the device and the proportional size of a mapping that is shared and writable.
+_WRITABLE_SHARE = re.compile(rb"^\S+ rw.s \S+ (\S+) .*\n(?:[A-Z].*\n)*?Pss:\s+(\d+)", re.MULTILINE)
 # Indexes into the result of _stat
 _PPID = 1
 _OWN_TIMES = slice(11, 13)  # utime and stime
@@ -166,16 +167,17 @@ def _resident_anonymous(pids: list[int]) -> int:
     return pages * os.sysconf("SC_PAGE_SIZE")
 
 
-def charged(pids: list[int]) -> dict[int, int]:
+def charged(pids: list[int], counted: Collection[int] = ()) -> dict[int, int]:
     """Return the bytes of each process's anonymous and shared memory that a cgroup would charge, and could not reclaim.
 
     A page is divided among the processes that map it. The kernel walks the page tables for this, so it is slow.
+    The files on the devices ``counted`` are left out.
     """
     sizes = {}
     untraceable = []
     for pid in pids:
         with suppress(*_ENDED):
-            if (share := _share(pid)) is None:
+            if (share := _share(pid, counted)) is None:
                 untraceable.append((_resident_anonymous([pid]), pid))
             else:
                 sizes[pid] = share
@@ -185,7 +187,7 @@ def charged(pids: list[int]) -> dict[int, int]:
     return sizes
 
 
-def _share(pid: int) -> int | None:
+def _share(pid: int, counted: Collection[int]) -> int | None:
     """Return a process's share of anonymous and shared memory, without what it has given back with ``MADV_FREE``.
 
     Return None if the kernel does not tell: the process may not be traced, or Linux is older than 5.3.
@@ -197,19 +199,21 @@ def _share(pid: int) -> int | None:
     kilobytes = {name: int(value) for name, value, _unit in map(str.split, lines)}
     if "Pss_Anon:" not in kilobytes:
         return None
-    shmem = kilobytes["Pss_Shmem:"] and min(kilobytes["Pss_Shmem:"], _writable_share(pid))
+    shmem = kilobytes["Pss_Shmem:"] and min(kilobytes["Pss_Shmem:"], _writable_share(pid, counted))
     return (max(0, kilobytes["Pss_Anon:"] - kilobytes["LazyFree:"]) + shmem) * 1024
 
 
-def _writable_share(pid: int) -> int:
+def _writable_share(pid: int, counted: Collection[int]) -> int:
     """Return the kilobytes of a process's share in the shared mappings that it can write to.
 
     A cgroup charges a page to its first writer, and so not to a process that only reads or runs a file of a tmpfs.
     """
     try:
-        return sum(map(int, _WRITABLE_SHARE.findall(Path(f"/proc/{pid}/smaps").read_bytes())))
+        mappings = _WRITABLE_SHARE.findall(Path(f"/proc/{pid}/smaps").read_bytes())
     except PermissionError:  # it has just changed its user
         return 0
+    left_out = {b"%02x:%02x" % (os.major(device), os.minor(device)) for device in counted}
+    return sum(int(size) for device, size in mappings if device not in left_out)
 
 
 def _stat(pid: int) -> list[int]:

@@ -10,6 +10,7 @@ import pytest
 from minik8s.kubelet.container import labels
 from minik8s.kubelet.criapi import ContainerState, RuntimeFeatures
 from minik8s.kubelet.eviction import oom
+from minik8s.kubelet.volumes import mounting
 from tests.kubelet.conftest import Node, state
 from tests.kubelet.making import container
 
@@ -39,6 +40,10 @@ class Processes:
         process = await asyncio.to_thread(subprocess.Popen, monitor, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self._stack.enter_context(process)
         self._pids[self._node.runtime.find(name).id] = int(await asyncio.to_thread(process.stdout.readline))
+
+    def mount_tmpfs(self, path) -> None:
+        mounting.mount_tmpfs(path)
+        self._stack.callback(mounting.unmount_below, path)
 
     async def killed(self) -> list[str]:
         kubelet = self._node.kubelet
@@ -108,6 +113,28 @@ async def test_shared_memory_counts_and_only_once(node, processes):
     for name, code in programs.items():
         await processes.run(name, code)
     assert await processes.killed() == ["hungry"]
+
+
+#: Gives the process a /dev/shm of its own, as a pod has.
+OWN_SHM = "os.unshare(os.CLONE_NEWNS); assert not os.system('mount --make-rprivate / && mount -t tmpfs shm /dev/shm')\n"
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("place", ["shm", "volume"])
+async def test_files_in_memory_count_mapped_or_not_and_only_once(node, processes, place):
+    await node.start()
+    volumes = [{"name": "v", "emptyDir": {"medium": "Memory"}}]
+    for name, then in (("mapper", "m = mmap.mmap(f.fileno(), 0); m.find(b'y')"), ("c", HOLD)):
+        main = limited(name, "80Mi") | {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}
+        await node.create(name, main, volumes=volumes, restartPolicy="Never")
+        uid = (await node.running(name))["metadata"]["uid"]
+        folder = "/dev/shm" if place == "shm" else node.kubelet.layout.volume(uid, "empty-dir", "v")
+        if place == "volume":
+            processes.mount_tmpfs(folder)
+        mount = OWN_SHM if place == "shm" else ""
+        write = f"f = open('{folder}/file', 'w+b', 0)\nfor _ in range(48): f.write(b'x' * (1 << 20))\n"
+        await processes.run(name, mount + write + then)
+    assert await processes.killed() == ["c"]
 
 
 async def test_a_pod_above_its_own_limit_loses_its_largest_container(node, processes):
