@@ -9,7 +9,7 @@ from pathlib import Path
 from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi, sysctls
 from minik8s.kubelet.cri import keyrings
-from minik8s.kubelet.cri.native import plain
+from minik8s.kubelet.cri.native import confinement, plain
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.limitview import LimitView
 from minik8s.kubelet.cri.native.records import ContainerRecord, Sandbox
@@ -36,6 +36,7 @@ from minik8s.util.linux.privileges import other_users
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 SHM_SIZE = 64 << 20  # Docker's and containerd's default
+_SYS_ADMIN = 1 << CAPABILITIES.index("SYS_ADMIN")
 _OF_AN_INTERFACE = re.compile(r"net/ipv[46]/(conf|neigh)/(?!(all|default|lo)/)")
 # The system calls needed to exec and run the pause program
 _PAUSE_CALLS = ["execve", "execveat", "brk", "mmap", "munmap", "rt_sigaction", "rt_sigreturn", "restart_syscall"]
@@ -126,6 +127,11 @@ def _default_filter(capabilities: int) -> bytes:
 @lru_cache(1)
 def _keyrings_filter() -> bytes:
     return compile_profile(keyrings.profile(), os.uname().machine, 0)
+
+
+@lru_cache(1)
+def _confining_filter() -> bytes:
+    return compile_profile(confinement.seccomp_profile(), os.uname().machine, 0)
 
 
 def _plain_filter(security: criapi.SecurityContext) -> bytes:
@@ -311,7 +317,11 @@ def container_spec(
     capabilities = _capabilities(security, devices_limited)
     cwd = working_directory(config, image)
     folder = plain.private_folder(directory)
-    if sandbox.mode != "plain":
+    is_confined = confinement.applies(security, sandbox)
+    readonly_paths = [*security.readonly_paths, *(confinement.readonly_paths(security) if is_confined else ())]
+    if is_confined and security.seccomp_profile == keyrings.NAME and not capabilities & _SYS_ADMIN:
+        seccomp = _confining_filter()
+    elif sandbox.mode != "plain":
         seccomp = seccomp_filter(security, capabilities)
     else:  # a filter needs no_new_privs, as Landlock does; without that, the process has the user's files anyway
         seccomp = _plain_filter(security) if landlock else b""
@@ -354,7 +364,7 @@ def container_spec(
         "seccomp": seccomp,
         "denies_keyrings": bool(seccomp) and security.seccomp_profile in (keyrings.NAME, "runtime/default"),
         "masked": [] if security.privileged else list(security.masked_paths),
-        "readonly_paths": [] if security.privileged else list(security.readonly_paths),
+        "readonly_paths": [] if security.privileged else readonly_paths,
         "no_new_privs": security.no_new_privs or bool(landlock),
         "readonly": security.readonly_rootfs,
         "tty": config.tty,
