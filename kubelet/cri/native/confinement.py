@@ -11,7 +11,7 @@ import stat
 from contextlib import suppress
 from typing import Any
 
-from minik8s.kubelet.cri import keyrings
+from minik8s.kubelet.cri import apparmor, keyrings
 from minik8s.kubelet.cri.native.records import Sandbox
 from minik8s.kubelet.criapi import SecurityContext
 
@@ -21,7 +21,8 @@ _WRITABLE = stat.S_IWUSR | stat.S_IWGRP | stat.S_IWOTH
 
 def applies(security: SecurityContext, sandbox: Sandbox) -> bool:
     """Return whether root in a container is the machine's, and containerd would give it the default profile."""
-    return sandbox.mode == "root" and not sandbox.users and not security.privileged and not security.apparmor_profile
+    is_machines_root = sandbox.mode == "root" and not sandbox.users
+    return is_machines_root and not security.privileged and not security.apparmor_profile and apparmor.is_enabled()
 
 
 def seccomp_profile() -> dict[str, Any]:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kubelet.cri import keyrings
+from minik8s.kubelet.cri import apparmor, keyrings
 from minik8s.kubelet.criapi import SecurityContext
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("unshare")]
@@ -17,6 +17,17 @@ for each in os.scandir("/proc"):
         if not os.statvfs(each).f_flag & os.ST_RDONLY:
             print(each.name)
 """
+
+
+@pytest.fixture(autouse=True)
+def machine_with_apparmor(monkeypatch):
+    monkeypatch.setattr(apparmor, "is_enabled", lambda: True)
+
+
+async def test_without_apparmor_a_container_may_mount_as_under_containerd(native, monkeypatch):
+    monkeypatch.setattr(apparmor, "is_enabled", lambda: False)
+    security = SecurityContext(seccomp_profile=keyrings.NAME)
+    assert await native.output(await native.sandbox(), MOUNT, security=security) == "mounted"
 
 
 async def test_a_default_container_cannot_mount_even_in_a_user_namespace_of_its_own(native):
