@@ -54,7 +54,6 @@ class ConfigBuilder:
         plugins' variables are expanded in its command, arguments and ``subPathExpr``, but not in its ``env``.
         """
         limitations.require(pod, container, self._node, plugins)
-        limitations.require_capabilities(pod, container, self._node, image)
         namespace = pod["metadata"]["namespace"]
 
         def skipped(source: str, keys: list[str]) -> None:

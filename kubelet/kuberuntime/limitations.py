@@ -1,7 +1,7 @@
 """Finds what a pod asks for that a plain user's node cannot give.
 
-A container that would then work on the wrong files, as the wrong user, or without the capabilities that it adds, does
-not start. Other findings become Warning events of the pod.
+A container that would then work on the wrong files, or as the wrong user, does not start. Other findings become
+Warning events of the pod.
 """
 
 import os
@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from minik8s.apimachinery import quantity, v1
 from minik8s.kubelet.container import security, spec
 from minik8s.kubelet.container.failures import config_error
-from minik8s.kubelet.criapi import ContainerConfig, Image
+from minik8s.kubelet.criapi import ContainerConfig
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 
 _FIRST_UNPRIVILEGED_PORT = 1024
@@ -23,8 +23,6 @@ _NO_NETWORK_RIGHTS = (
     "that takes a node with a network of its own (see: mk8s doctor); if it has one, run mk8s down and mk8s up"
 )
 _GET_SUBORDINATE_IDS = "that takes subordinate ids (see: mk8s doctor)"
-#: These apply to a pod only in its own user namespace, which has only user and group 0.
-_POD_CAPABILITIES = frozenset({"ALL", "NET_ADMIN", "NET_RAW", "SYS_ADMIN", "SYS_PTRACE"})
 
 
 def require(pod: v1.Pod, container: v1.Container, node: NodeSettings, plugins: ContainerConfig | None) -> None:
@@ -49,28 +47,6 @@ def require(pod: v1.Pod, container: v1.Container, node: NodeSettings, plugins: C
         raise config_error(
             "this node cannot apply readOnlyRootFilesystem, and has no Landlock to keep the container from the "
             f"machine's files: {_GET_USER_NAMESPACES}"
-        )
-
-
-def require_capabilities(pod: v1.Pod, container: v1.Container, node: NodeSettings, image: Image) -> None:
-    """Raise ContainerFailure if the capabilities that a container adds would not apply to its pod.
-
-    With only one id, any user or group but 0 takes a nested user namespace, which has no rights over the pod's.
-    """
-    added = ", ".join(sorted(_added_capabilities(container) & _POD_CAPABILITIES))
-    if not node.features.has_one_user or not added:
-        return
-    context = security.effective(pod, container)
-    user = str(context.get("runAsUser", image.user.partition(":")[0]))
-    if user not in ("", "0", "root"):
-        raise config_error(
-            f"this node cannot give {added} to user {user}: "
-            f"set runAsUser and runAsGroup to 0; for another user, {_GET_SUBORDINATE_IDS}"
-        )
-    if context.get("runAsGroup"):
-        raise config_error(
-            f"this node cannot give root both runAsGroup: {context['runAsGroup']} and {added}: "
-            f"set runAsGroup: 0; for another group, {_GET_SUBORDINATE_IDS}"
         )
 
 

@@ -18,7 +18,7 @@ from typing import Any
 
 from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi
-from minik8s.kubelet.cri.native import devices, limitview, plain, spec, usage
+from minik8s.kubelet.cri.native import devices, limitview, plain, singleuser, spec, usage
 from minik8s.kubelet.cri.native.images import NativeImages, only_host_image
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.node import NodeState
@@ -29,6 +29,7 @@ from minik8s.kubelet.cri.shim.processes import kill_process, start_time
 from minik8s.kubelet.criapi import ContainerState, NotFound
 from minik8s.util import wait
 from minik8s.util.host import trees
+from minik8s.util.linux.privileges import other_users
 
 logger = logging.getLogger(__name__)
 
@@ -94,6 +95,8 @@ class Containers:
         return record
 
     async def create(self, pod_sandbox_id: str, config: criapi.ContainerConfig) -> str:
+        if self._sandboxes.get(pod_sandbox_id).mode == "user" and not other_users():  # first, since it may wait
+            await singleuser.require_capabilities(config.security, self._images.files(config.image))
         sandbox = self._sandboxes.get(pod_sandbox_id)
         if not self._sandboxes.is_ready(sandbox):
             raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not ready")

@@ -49,7 +49,11 @@ async def main():
                                  command=case.get("command", []), args=case.get("args", []),
                                  tty=case.get("tty", False), mounts=[Mount(path, home + "/image.tar") for path in case.get("mounts", [])],
                                  security=SecurityContext(**case.get("security", {})))
-        container = await runtime.create_container(sandboxes[shared], config, pod)
+        try:
+            container = await runtime.create_container(sandboxes[shared], config, pod)
+        except RuntimeServiceError as error:
+            said[name] = {"refusal": str(error)}
+            continue
         try:
             await runtime.start_container(container)
         except RuntimeServiceError:
@@ -158,8 +162,25 @@ def test_a_privileged_container_stays_in_the_nodes_cgroup_namespace(home):
     assert said["ordinary"]["exec"][1:] == ["1"]
 
 
-def in_one_pod(user, script, *capabilities):
-    security = {"run_as_user": user, "run_as_group": 3000, "add_capabilities": capabilities}
+def test_without_subordinate_ids_added_capabilities_are_refused_only_where_a_program_would_miss_them(home):
+    def case(added, image="server:1", **ids):
+        return {"image": image, "command": ["id", "-u"], "security": {**ids, "add_capabilities": [added]}}
+
+    cases = {
+        "file-capability": case("NET_ADMIN", run_as_user=101),
+        "own-capability": case("NET_BIND_SERVICE", run_as_user=101),
+        "no-such-program": case("NET_ADMIN", "mk8s.local/host", run_as_user=101),
+        "root": case("NET_RAW", run_as_user=0, run_as_group=0),
+        "root-in-a-group": case("NET_RAW", run_as_group=5),
+    }
+    said = run(home, cases, subordinate_ids=False)
+    assert "cannot give NET_ADMIN to /capable/busybox as user 101: set runAsUser" in said["file-capability"]["refusal"]
+    assert "both runAsGroup: 5 and NET_RAW: set runAsGroup: 0" in said["root-in-a-group"]["refusal"]
+    assert [said[name]["log"] for name in ("own-capability", "no-such-program", "root")] == [["101"], ["101"], ["0"]]
+
+
+def in_one_pod(user, script, *capabilities, group=3000):
+    security = {"run_as_user": user, "run_as_group": group, "add_capabilities": capabilities}
     return {"pod": "shared", "command": ["sh", "-c", script], "security": security}
 
 
@@ -192,7 +213,7 @@ def test_without_subordinate_ids_a_container_has_any_one_user(home):
         "main": in_one_pod(1000, "echo serving; exec sleep 601"),
         "sidecar": in_one_pod(1000, f"{inspect}; echo serving; exec sleep 600") | {"exec": inspect},
         "stranger": in_one_pod(1001, f"id -u; {inspect}"),
-        "mounter": in_one_pod(0, "id -g; busybox mount -t tmpfs tmpfs /tmp && echo mounted", "SYS_ADMIN"),
+        "mounter": in_one_pod(0, "id -g; busybox mount -t tmpfs tmpfs /tmp && echo mounted", "SYS_ADMIN", group=None),
     }
     said = run(home, cases, subordinate_ids=False)
     assert said["sidecar"]["log"] == ["app", "serving"]

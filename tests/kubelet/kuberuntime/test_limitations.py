@@ -112,29 +112,6 @@ def test_a_container_without_mounts_of_its_own_starts_beside_one_that_has_some(f
     assert build(features, {"volumes": [{"name": "data"}]}, fields).image == "host"
 
 
-@pytest.mark.parametrize("added", ["NET_ADMIN", "NET_RAW"])
-def test_root_with_capabilities_does_not_start_in_another_group_than_its_own(added):
-    def fields(**ids):
-        return {"securityContext": {**ids, "capabilities": {"add": [added]}}}
-
-    one_user = RuntimeFeatures(has_one_user=True)
-    for ids in ({"runAsGroup": 5}, {"runAsUser": 0, "runAsGroup": 5}):
-        with pytest.raises(ContainerFailure, match=f"both runAsGroup: 5 and {added}: set runAsGroup: 0"):
-            build(one_user, {}, fields(**ids))
-        assert build(RuntimeFeatures(), {}, fields(**ids)).image == "host"
-    assert build(one_user, {}, fields(runAsUser=0, runAsGroup=0)).image == "host"
-
-
-def test_with_one_id_another_user_starts_only_with_capabilities_that_stay_in_its_container():
-    def start(added):
-        context = {"runAsUser": 1001, "capabilities": {"add": [added]}}
-        return build(RuntimeFeatures(has_one_user=True), {}, {"securityContext": context})
-
-    assert start("NET_BIND_SERVICE").image == "host"
-    with pytest.raises(ContainerFailure, match="cannot give NET_ADMIN to user 1001: set runAsUser"):
-        start("NET_ADMIN")
-
-
 @pytest.mark.parametrize("fields", [{"workingDir": "app"}, {"volumeDevices": [{"name": "v", "devicePath": "sda"}]}])
 def test_no_node_takes_a_relative_directory_or_device(fields):
     with pytest.raises(ContainerFailure, match="must be an absolute path"):
