@@ -91,7 +91,8 @@ def test_an_oom_kill_says_that_written_files_count_where_they_are_kept_in_memory
 def test_a_file_system_without_owners_gets_a_new_cluster_only_on_request(monkeypatch):
     with at_home_on("fuse-without-owners", "root") as cluster:
         refused = cluster.mk8s("up", "--name", cluster.name, check=False)
-        assert refused.returncode == 1 and "MK8S_ALLOW_UNSUPPORTED=1" in refused.stderr
+        assert refused.returncode == 1
+        assert "MK8S_ALLOW_UNSUPPORTED=1" in refused.stderr
         assert not cluster.home.path.exists()
         diagnosed = cluster.mk8s("doctor", check=False)
         with monkeypatch.context() as allowed:
