@@ -19,6 +19,9 @@ log = logging.getLogger(__name__)
 _PAGE_SIZE = 500
 _APPLY = "application/apply-patch+yaml"
 _DONE = ("Succeeded", "Failed")
+#: How long a migration waits for its resource to be served, since its CRD may have been applied together with it.
+_DISCOVERY_SECONDS = 60
+_POLL_SECONDS = 2
 
 
 def resource_of(migration: Object) -> str:
@@ -65,7 +68,10 @@ class StorageVersionMigrator(BaseController):
             if f"{candidate.plural}.{candidate.group}".rstrip(".") == key
         ]
         if not resources:
-            await self._set_condition(migration, "Failed", "resource does not exist in discovery")
+            if self.clock() < meta.parse_time(migration["metadata"]["creationTimestamp"]) + _DISCOVERY_SECONDS:
+                self.queue.add_after(key, _POLL_SECONDS)
+            else:
+                await self._set_condition(migration, "Failed", "resource does not exist in discovery")
             return
         if not is_true(migration, "Running"):
             await self._update_crd(key, True, "MigrationRunning", f"Migration {meta.name(migration)} is running")

@@ -1,5 +1,6 @@
 """User-visible behavior of all controllers running together, in virtual time."""
 
+import asyncio
 import copy
 import signal
 
@@ -532,8 +533,24 @@ async def test_migration_of_an_unknown_resource_fails(client: Client) -> None:
     async def failed() -> Object | None:
         return meta.get_condition(await migrations.get("none"), "Failed")
 
-    condition = await eventually_async(failed, "it ends", ignoring=ApiError)
+    condition = await eventually_async(failed, "it ends", 120, interval=1, ignoring=ApiError)
     assert condition["message"] == "resource does not exist in discovery"
+
+
+@simulated
+async def test_migration_waits_for_a_resource_that_is_defined_after_it(client: Client) -> None:
+    crd = definition("boats", "Boat", version("v1"), group="controllers.example.com")
+    migrations = client.resource("storagemigration.k8s.io/v1", "storageversionmigrations")
+    resource = {"group": "controllers.example.com", "resource": "boats"}
+    await migrations.create({"metadata": {"name": "early"}, "spec": {"resource": resource}})
+    await asyncio.sleep(30)
+    await client.resource("apiextensions.k8s.io/v1", "customresourcedefinitions").create(crd)
+
+    async def ended() -> Object | None:
+        found = await migrations.get("early")
+        return found if is_true(found, "Succeeded", "Failed") else None
+
+    assert is_true(await eventually_async(ended, "it ends", interval=1), "Succeeded")
 
 
 @pytest.mark.usefixtures("hollow")
