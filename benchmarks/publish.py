@@ -20,10 +20,13 @@ import re
 import shlex
 import shutil
 import signal
+import statistics
 import subprocess
 import sys
+import sysconfig
 import tempfile
 import time
+import timeit
 import tomllib
 from pathlib import Path
 
@@ -120,8 +123,9 @@ def _problems(options: argparse.Namespace) -> list[str]:
 def _prepare(options: argparse.Namespace, scratch: Path) -> Versions:
     """Fetch and build what the benchmarks need, while there is a network. Return the versions of their peers."""
     subprocess.run([ROOT / "mk8s", "--help"], stdout=subprocess.DEVNULL, check=True)  # brings .venv up to date
-    for package in ("minik8s", *minik8s.TOP_LEVEL):  # the plain user cannot write bytecode, and would compile each time
-        compileall.compile_dir(ROOT / package, quiet=2)
+    # The plain user cannot write bytecode, and would compile our code and its dependencies at each start.
+    for folder in (*(ROOT / package for package in ("minik8s", *minik8s.TOP_LEVEL)), sysconfig.get_path("purelib")):
+        compileall.compile_dir(folder, quiet=2)
     names = {name for table in options.tables for name in BENCHMARKS[table].versions}
     if "Docker" in names:
         os.environ["PATH"] = pinned.docker_path(pinned.docker_suite()) + os.pathsep + os.environ["PATH"]
@@ -150,6 +154,11 @@ def _version(command: list[str]) -> str:
 def _machine() -> str:
     gibibytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     return f"{len(os.sched_getaffinity(0))} cores and {gibibytes:.0f} GiB"
+
+
+def _loop_times() -> list[float]:
+    """Time an empty loop, which tells a slow machine from slow code where a table has no peer."""
+    return timeit.repeat("for _ in range(10_000_000): pass", number=1, repeat=5)
 
 
 def _run(benchmark: Benchmark, arguments: list[str], home: Path) -> int:
@@ -185,13 +194,16 @@ def _publish(name: str, options: argparse.Namespace, versions: Versions) -> None
     with tempfile.TemporaryDirectory(prefix="publish-") as home:
         file = Path(home, "samples.json")
         passed_on = [f"--{option}={getattr(options, option)}" for option in benchmark.passed_on]
+        loop_times = _loop_times()
         code = _run(benchmark, [*arguments, *passed_on, f"--samples={file}"], Path(home))
+        loop_times += _loop_times()
         if not file.exists():
             raise ValueError(f"benchmarks.{benchmark.module} exited with {code}, and gave no figures")
         samples = json.loads(file.read_text())
     software = ", ".join(f"{each} {versions[each]}" for each in ("minik8s", "Python", *benchmark.versions))
     figures = "One round" if rounds == 1 else f"Medians of {rounds} rounds"
     caption = f"{figures} of `benchmarks.{benchmark.module} {shlex.join(arguments)}`, on {_machine()}, with {software}."
+    caption += f" The empty loop took {statistics.median(loop_times):.2f} s."
     _write(PAGE, name, f"{tables.tables_by_direction(samples, benchmark.peers)}\n\n{caption}", options)
     if benchmark.readme:
         _write(README, name, benchmark.readme(samples, versions, _machine()), options)

@@ -127,7 +127,7 @@ BENCHMARKS = {
     ),
     "hollow": Benchmark(
         "scale",
-        "--scenario density --nodes 100 1000 --pods-per-node 10 --latency-pods 100 --rest 4",
+        "--scenario density --nodes 100 1000 --pods-per-node 10 --latency-pods 100",
         rounds=1,
         trial="--nodes 5 50 --latency-pods 5 --rest 1",
     ),
