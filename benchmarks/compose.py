@@ -44,7 +44,7 @@ _CONTENTS = {
     "minik8s": f"{_PACKAGES}/minik8s",
     "the dashboard's files from NiceGUI": f"{_PACKAGES}/nicegui*",
     "the other Python packages": "/opt/venv",
-    "Python": "/usr/lib/python3* /usr/bin/python3*",
+    "Python": "/usr/local/python /usr/lib/python3* /usr/bin/python3*",
     "MariaDB and Redis, for the examples": "/usr/*bin/maria* /usr/*bin/my* /usr/share/maria* /usr/bin/redis*",
     "the rest of Debian": "/usr /var /etc /opt",
 }
@@ -126,11 +126,15 @@ def _contents(stack: Composed) -> dict[str, float]:
     """Return the megabytes of each part of the image's file system."""
     sizes: dict[str, float] = {}
     patterns = ""
+    counted = 0
     for part, pattern in _CONTENTS.items():
         patterns += f" {pattern}"
         script = f"du --summarize --bytes --total {patterns} | tail -n 1"  # du counts no file twice
         total = stack.run("docker", "run", "--rm", "--network=none", IMAGE, "sh", "-c", script).split()[0]
-        sizes[part] = int(total) / 1e6 - sum(sizes.values())
+        if int(total) == counted:
+            raise SystemExit(f"error: the image has no files of {part} in {pattern}")
+        sizes[part] = (int(total) - counted) / 1e6
+        counted = int(total)
     return sizes
 
 
