@@ -81,21 +81,27 @@ class DeviceTaintEvictionController(BaseController):
         #: A pod that waits for a toleration to end -> each taint's ``timeAdded``, and that moment on the steady clock.
         self._tainted_since: dict[str, dict[str, float]] = {}
         self.slices.add_index("tainted device", _tainted)
+        self.rules.add_index("effect", lambda rule: [rule["spec"]["taint"]["effect"]])
+        self.rules.add_index("uid", lambda rule: [meta.uid(rule)])
         self.pods.on_any(self._pod_changed)
         self.claims.on_any(self._enqueue_pods)
         self.claims.on_any(lambda _: self._enqueue_rules())
-        self.slices.on_any(lambda _: self._enqueue_rules())
+        self.slices.on_any(lambda _: self._enqueue_previews())
         self.slices.on(self._slice_added, self._slice_updated)
         self.rules.on_any(self._rule_changed)
 
     def _rule_changed(self, rule: Object) -> None:
         self._enqueue_all_pods()
         self.queue.add(meta.name(rule))
-        for uid in self._evicted.keys() - {meta.uid(each) for each in self.rules.list()}:
-            del self._evicted[uid]
+        self._evicted = {uid: evicted for uid, evicted in self._evicted.items() if self.rules.count("uid", uid)}
 
     def _enqueue_rules(self) -> None:
         for rule in self.rules.list():
+            self.queue.add(meta.name(rule))
+
+    def _enqueue_previews(self) -> None:
+        """Enqueue the rules with the effect None. Only their condition counts the published devices."""
+        for rule in self.rules.by_index("effect", "None"):
             self.queue.add(meta.name(rule))
 
     def _pod_changed(self, pod: v1.Pod) -> None:

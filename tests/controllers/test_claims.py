@@ -197,6 +197,10 @@ async def test_pod_is_evicted_when_its_claim_stops_tolerating_a_device_taint(cli
 
     preview = "1 allocated device(s). NoExecute would evict 2 pod(s) in 1 namespace(s)"
     await eventually_async(lambda: reports("NoEffect", preview), "the rule previews its effect", ignoring=ApiError)
+    pool = {"name": where, "generation": 1, "resourceSliceCount": 1}
+    offer = {"driver": "gpu.example.com", "allNodes": True, "pool": pool, "devices": [{"name": "broken"}]}
+    await client.resource("resource.k8s.io/v1", "resourceslices").create({"metadata": {"name": where}, "spec": offer})
+    await eventually_async(lambda: reports("NoEffect", "1 published"), "it counts a new device", ignoring=ApiError)
     assert not any(map(meta.is_deleting, (await pods.list(where))["items"]))
     await rules.patch(where, {"spec": {"taint": {"effect": "NoExecute"}}})
     await eventually_async(lambda: reports("Completed", "2 pod(s) evicted"), "the rule is done", ignoring=ApiError)

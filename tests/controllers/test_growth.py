@@ -1,4 +1,4 @@
-"""A StatefulSet's syncs do not multiply with its pods, and a claim does not look at other claims' volumes."""
+"""Syncs do not multiply with a StatefulSet's pods or with ResourceSlices, and a claim looks at no other's volume."""
 
 import asyncio
 from contextvars import Context as TaskContext
@@ -7,6 +7,7 @@ from unittest import mock
 import pytest
 
 from minik8s.apimachinery import meta
+from minik8s.controllers.devicetaints import DeviceTaintEvictionController
 from minik8s.controllers.loop import Context
 from minik8s.controllers.persistentvolumes.controller import PersistentVolumeController
 from minik8s.controllers.persistentvolumes.plan import Bind
@@ -113,3 +114,14 @@ async def test_the_binder_sees_its_own_writes_before_the_index_does():
     assert chosen(controller) is None
     controller.volumes.put(revised(volume("a"), 0))
     assert chosen(controller) == "a"
+
+
+async def test_a_resource_slice_syncs_only_the_taint_rules_that_count_devices():
+    controller = DeviceTaintEvictionController(context())
+    for effect in ("None", "NoSchedule", "NoExecute"):
+        metadata = {"name": effect, "uid": effect, "resourceVersion": "1"}
+        controller.rules._apply("ADDED", {"metadata": metadata, "spec": {"taint": {"effect": effect}}})
+    with mock.patch.object(controller.queue, "add") as add:
+        spec = {"driver": "gpu.example.com", "pool": {"name": "p"}, "devices": [{"name": "d"}]}
+        controller.slices._apply("ADDED", {"metadata": {"name": "s", "resourceVersion": "2"}, "spec": spec})
+    assert add.call_args_list == [mock.call("None")]
