@@ -14,7 +14,7 @@ import pytest
 from tests.e2e.running import ROOT
 
 #: The commit from which users upgrade. "Releasing" in CONTRIBUTING.md says when it moves.
-PREVIOUS_RELEASE = "9d47211b5d76379927ad30a905fdd1c7d1c9d207"
+PREVIOUS_RELEASE = "241cbba899c291823b6052d3a474a75d3e52b1eb"
 _BYTECODE = rf"__pycache__/\1.{sys.implementation.cache_tag}.pyc"
 
 

@@ -17,8 +17,8 @@ from tests.waiting import holds
 pytestmark = [pytest.mark.cluster, pytest.mark.binary("git", "kubectl")]
 
 _LONGEST = 600
-#: 0.6.0
-_OLDER_RELEASE = "7527c0b3"
+#: 0.7.0
+_OLDER_RELEASE = "9d47211b"
 
 
 @dataclass

@@ -59,7 +59,7 @@ def python_names(manual, course):
     for variable, classes in VARIABLES.items():
         members = re.findall(rf"\b{variable}\.([a-z]\w*)", manual + course)
         found |= {f"minik8s.{owner}.{member}" for owner in classes for member in members}
-    teaching = read("docs/user/teaching.md", "docs/user/learn.md")  # 0.7.0 has only the second
+    teaching = read("docs/user/teaching.md", "docs/user/learn.md")
     found |= {f"minik8s.learn.lab.Lab.{name}" for name in re.findall(r"`(\w+)[(`]", teaching)}
     shapes = {}
     for name in sorted(found):

@@ -365,7 +365,7 @@ class Monitor:
             reply_fds = (self.master,)
         elif message["stdin"] and self.stdin >= 0:
             reply_fds = (self.stdin,)
-        self._send(client, {"id": message["id"], "lossless": True}, reply_fds)  # read by 0.7.0, after a downgrade
+        self._send(client, {"id": message["id"]}, reply_fds)
         if reply_fds and self.spec["stdin_once"] and message["stdin"] and self.stdin >= 0:
             # stdinOnce: the first attach brings the only input there will be; its end is the input's end.
             posix.close(self.stdin)

@@ -13,7 +13,7 @@ from minik8s.cluster.state.spec import Spec
 
 def refuse_old_release(provider: Handle) -> None:
     """Raise ClusterError if the cluster runs a release that is too old to be upgraded live. Call before any change."""
-    if not provider.runs_too_old_release():
+    if not any(map(releases.is_too_old, provider.running_releases())):
         return
     raise ClusterError(
         f"cluster {provider.home.name} runs a release of minik8s before {releases.PREVIOUS}, and this version can "

@@ -99,12 +99,6 @@ SHARED: dict[int, tuple[str, ...]] = {
 _IMPORTED_AT_THE_GATE = ("minik8s.kubelet", "minik8s.controllers")
 #: arg_start and arg_end, fields 48 and 49 of proc_pid_stat(5), counted from the one after the command's name.
 _ARGUMENT_BOUNDS = slice(45, 47)
-#: Until its upgrade, a supervisor restarts components through this program, by the plan that it has loaded.
-_MOVED = {  # stored by <= 0.7.0
-    "minik8s.kubelet._upstream": "minik8s.kubelet.upstream",
-    "minik8s.kubelet._upstream.agent": "minik8s.kubelet.upstream.agent",
-    "minik8s.cluster.providers._kubeadm.kubelet": "minik8s.cluster.providers.kubeadm.kubelet",
-}
 #: The modules that a fork inherits.
 LOADED = LoadedCode()
 
@@ -322,8 +316,7 @@ def set_title(module: str, name: str) -> None:
 
 def _main(arguments: str) -> int:
     fields, log, gate, predecessor = orjson.loads(arguments)
-    module = _MOVED.get(fields["module"], fields["module"])
-    process = Process(**fields | {"module": module, "flags": tuple(fields["flags"])})
+    process = Process(**fields | {"flags": tuple(fields["flags"])})
     set_title(process.module, process.name)
     pid_file = Path(log).parent.parent / "run" / f"{process.name}.pid"
     if (record := pidfile.load(pid_file)) and record.pid == os.getpid() and record.release != RELEASE:

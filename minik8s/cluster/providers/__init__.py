@@ -10,5 +10,5 @@ beside the three are shared. :func:`.registry.provider_of` chooses by the spec's
 cluster that has none yet. :mod:`.orchestration` has the interfaces that only Compose implements.
 
 Running clusters start ``kubeadm``'s programs and :mod:`.probe` by name. After renaming one, see
-:func:`.kubeadm.programs.are_stale` and :mod:`.compose.skew`.
+:func:`.kubeadm.programs.are_stale` and :mod:`.compose.stack`.
 """

@@ -176,10 +176,6 @@ class Handle(ABC):
         """Return whether any process of the cluster is alive."""
 
     @abstractmethod
-    def runs_too_old_release(self) -> bool:
-        """Return whether a running component is of a release from which this one cannot take over."""
-
-    @abstractmethod
     def running_releases(self) -> list[str]:
         """Return the releases of minik8s that the running components are of, the oldest first."""
 

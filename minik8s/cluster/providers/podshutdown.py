@@ -116,7 +116,7 @@ class _Shutdown:
             *lines, pending = (pending + data).split(b"\n")
             for reply in map(orjson.loads, lines):
                 if node not in self._limits:
-                    self._limits[node] = reply.get("seconds", self._grace)  # stored by <= 0.7.0: no seconds
+                    self._limits[node] = reply["seconds"]
                     timeout.reschedule(asyncio.get_running_loop().time() + self._limits[node] + _SLACK)
                 self._running[node] = reply["running"]
                 self._seen.update(reply["running"])

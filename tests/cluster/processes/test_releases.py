@@ -1,9 +1,6 @@
 """A running cluster is taken over only from the previous release, or a later one."""
 
 import contextlib
-import importlib.util
-import json
-import signal
 import subprocess
 import sys
 import tomllib
@@ -15,11 +12,10 @@ from minik8s.apimachinery.release import RELEASE
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle.up import UpOptions, up
 from minik8s.cluster.operations.lifecycle.upgrade import upgrade
-from minik8s.cluster.processes import releases, zygote
+from minik8s.cluster.processes import releases
 from minik8s.cluster.processes.managed import ManagedProcess
 from minik8s.cluster.processes.runner import Runner
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.compose.provider import ComposeProvider
 from minik8s.cluster.providers.compose.stack import Stack
 from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
@@ -40,14 +36,13 @@ def home(tmp_path, monkeypatch):
 
 
 @contextlib.contextmanager
-def component(home, handled="", release="", command=_OURS):
-    """Run a process that handles these signals, and give it a pid file."""
-    handlers = "".join(f"signal.signal(signal.{name}, print); " for name in handled.split())
-    program = [sys.executable, "-S", "-c", f"import signal; {handlers}print(flush=True); signal.pause()"]
+def component(home, release=""):
+    """Run a process, and give it a pid file."""
+    program = [sys.executable, "-S", "-c", "import signal; print(flush=True); signal.pause()"]
     with subprocess.Popen(program, stdout=subprocess.PIPE) as child:
         try:
             child.stdout.readline()
-            record = pidfile.Record(child.pid, system.start_time(child.pid), command=command, release=release)
+            record = pidfile.Record(child.pid, system.start_time(child.pid), command=_OURS, release=release)
             pidfile.save(home.run / "scheduler.pid", record)
             yield record
         finally:
@@ -66,29 +61,12 @@ def test_the_supervisor_records_its_release(home):
 
 @pytest.mark.parametrize(
     ("release", "is_too_old"),
-    [("0.6.12", True), (releases.PREVIOUS, False), (RELEASE, False), ("0.100.0.dev1", False)],
+    [("", True), ("0.7.12", True), (releases.PREVIOUS, False), (RELEASE, False), ("0.100.0.dev1", False)],
 )
 def test_a_recorded_release_counts_while_its_process_runs(home, release, is_too_old):
-    with component(home, "SIGTERM", release):
-        assert releases.runs_too_old(home) == is_too_old
-    assert not releases.runs_too_old(home)
-
-
-@pytest.mark.linux
-@pytest.mark.parametrize(
-    ("handled", "command", "is_too_old"),
-    [
-        pytest.param("SIGTERM", _OURS, True, id="0.6.0"),
-        pytest.param("SIGALRM SIGTERM", _OURS, False, id="0.7.0"),
-        pytest.param("", _OURS, False, id="starting"),
-        pytest.param("SIGTERM", [], False, id="supervisor"),
-        pytest.param("SIGTERM", ["/opt/kube-scheduler", "--v=2"], False, id="upstream"),
-    ],
-)
-def test_without_a_record_the_watchdog_tells_even_in_a_paused_process(home, handled, command, is_too_old):
-    with component(home, handled, command=command) as record:
-        record.kill(signal.SIGSTOP)
-        assert releases.runs_too_old(home) == is_too_old
+    with component(home, release):
+        assert list(map(releases.is_too_old, releases.running(home))) == [is_too_old]
+    assert releases.running(home) == []
 
 
 def test_compose_asks_each_of_our_images_once():
@@ -99,10 +77,10 @@ def test_compose_asks_each_of_our_images_once():
     containers = {"admin": container("0.7.0", ours), "etcd-0": container("0.7.0", ours)}
     containers |= {"grafana": container("other", []), "node-1": container("0.5.0", ours, "exited")}
     project = Mock(containers=lambda: containers, execute=lambda each, *_: f"{each['Image']}\n".encode())
-    provider = Mock(stack=Stack(project, "", is_clone=False))
-    assert provider.stack.running_releases() == ["0.7.0"]
+    stack = Stack(project, "", is_clone=False)
+    assert stack.running_releases() == ["0.7.0"]
     containers["apiserver-0"] = container("0.6.0", ours)
-    assert ComposeProvider.runs_too_old_release(provider)
+    assert sorted(stack.running_releases()) == ["0.6.0", "0.7.0"]
 
 
 @pytest.mark.parametrize("command", ["upgrade", "up"])
@@ -118,13 +96,3 @@ def test_an_older_cluster_is_left_alone_and_both_ways_are_named(home, command):
         assert f"go through {releases.PREVIOUS}" in str(refusal.value)
         assert "mk8s down --name shop, then mk8s up --name shop" in str(refusal.value)
         assert (record.alive, files()) == (True, before)
-
-
-@pytest.mark.parametrize(
-    "module", ["kubelet._upstream", "kubelet._upstream.agent", "cluster.providers._kubeadm.kubelet"]
-)
-def test_the_previous_supervisor_can_restart_a_component_that_has_moved(module, monkeypatch):
-    monkeypatch.setattr(zygote, "set_title", Mock())
-    monkeypatch.setattr(zygote, "_run_component", lambda process, *_: importlib.util.find_spec(process.module))
-    fields = {"name": "kubelet", "module": f"minik8s.{module}", "flags": [], "tier": 2, "readyz": ""}
-    assert zygote._main(json.dumps([fields | {"namespace": "", "listens": "", "program": ""}, "log", -1, 0]))

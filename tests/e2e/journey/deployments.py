@@ -214,7 +214,6 @@ class Compose(Deployment):
         run("deploy/fetch-wheels.sh", cwd=self.clone.folder, env=os.environ | self._stack.engine.variables)
 
     def create(self):
-        self.shell(f"docker tag {compose_stack.BASE} python:3.13-slim")  # the base that the previous release names
         self._fetch_wheels()
         self.shell(f"docker rmi {compose_stack.IMAGE}")  # today's, whose build cache stays
         self.start()

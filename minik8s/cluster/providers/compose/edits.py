@@ -3,7 +3,6 @@
 import itertools
 import re
 import shlex
-from functools import partial
 from typing import Any
 
 import orjson
@@ -13,7 +12,6 @@ from minik8s.cluster.planning.compose import component_of, services_of
 from minik8s.cluster.planning.flagfiles import ENCRYPTION
 from minik8s.cluster.planning.overrides import MODULES
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.compose import skew
 from minik8s.cluster.providers.compose.project import Project
 from minik8s.cluster.providers.orchestration import Edits
 
@@ -41,9 +39,9 @@ def _encryption_files(command: list[str]) -> list[str]:
     return files
 
 
-def _validating(word: str, module: str) -> str:
-    """Return a word of a command, with the component's ``module`` in the place of the component."""
-    return _COMPONENT.sub(lambda found: f"{found[1] or MODULES['kubelet']}.{module}", word)
+def _validating(word: str) -> str:
+    """Return a word of a command, with the component's module ``validate`` in the place of the component."""
+    return _COMPONENT.sub(lambda found: f"{found[1] or MODULES['kubelet']}.validate", word)
 
 
 class CommandEdits(Edits):
@@ -93,15 +91,14 @@ class CommandEdits(Edits):
             if not any(map(_COMPONENT.search, command)):  # the user runs another program
                 continue
             try:
-                module = skew.programs(partial(self._run_once, name, quiet=True))[skew.VALIDATE]
-                self._run_once(name, *(_validating(word, module) for word in command))
+                self._run_once(name, *map(_validating, command))
             except ClusterError as error:
                 reason = str(error).strip().splitlines()[-1].rpartition(": error: ")[2]
                 raise ClusterError(f"{name} could not start with these flags, so it keeps its own: {reason}") from None
 
-    def _run_once(self, service: str, *command: str, quiet: bool = False) -> bytes:
+    def _run_once(self, service: str, *command: str) -> bytes:
         override = f"services: {{{service}: {{command: {orjson.dumps(command).decode()}, {_WITHOUT_NETWORK}}}}}"
-        return self._project.compose("run", "--rm", "--no-deps", "-T", service, override=override, quiet=quiet)
+        return self._project.compose("run", "--rm", "--no-deps", "-T", service, override=override)
 
     def apply(self) -> None:
         self._recreate(list(self._edited))

@@ -123,9 +123,6 @@ class ComposeProvider(Provider):
     def is_running(self) -> bool:
         return self.stack.is_running()
 
-    def runs_too_old_release(self) -> bool:
-        return any(map(releases.is_too_old, self.stack.running_releases()))
-
     def running_releases(self) -> list[str]:
         return releases.in_order(self.stack.running_releases())
 

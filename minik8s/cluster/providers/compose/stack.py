@@ -6,11 +6,13 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.planning import compose as plan
 from minik8s.cluster.planning.parts import STANDARD_READYZ
-from minik8s.cluster.providers.compose import skew
 from minik8s.cluster.providers.compose.project import Container, Project, environment_of, mount_at
 from minik8s.cluster.providers.interface import DOWN, PAUSED, RUNNING
 
 KILL_TIMEOUT = 30.0
+#: Programs in the image of ``admin``, which may still be the previous release's.
+_PROBE = "minik8s.cluster.providers.probe"
+_PURGE = "minik8s.kubelet.containerized"
 _PRINT_RELEASE = "import importlib.metadata; print(importlib.metadata.version('minik8s'))"
 
 
@@ -21,8 +23,6 @@ class Stack:
         self.project = project
         self.start_command = start_command
         self.is_clone = is_clone
-        #: The names of our programs, by the ID of a container of ``admin``. An upgrade replaces that.
-        self._programs: dict[str, dict[str, str]] = {}
 
     def containers(self) -> dict[str, Container]:
         """Return the containers by component, in start order."""
@@ -61,16 +61,10 @@ class Stack:
             raise ClusterError("the cluster runs an older version: run docker compose up --build --wait first")
         return self.project.execute(admin, *command)
 
-    def _program(self, name: str) -> str:
-        admin = self.alive("admin")["Id"]
-        if admin not in self._programs:
-            self._programs[admin] = skew.programs(self.on_host)
-        return self._programs[admin][name]
-
     def probe(self, urls: dict[int, str]) -> list[tuple[str, int]]:
         """Return the health and memory of each process. ``urls`` has their readiness endpoints by pid."""
         arguments = (f"{pid}={url}" for pid, url in urls.items())
-        return list(orjson.loads(self.on_host("python", "-m", self._program(skew.PROBE), *arguments)))
+        return list(orjson.loads(self.on_host("python", "-m", _PROBE, *arguments)))
 
     def health_of(self, component: str) -> str:
         pid = self.containers()[component]["State"]["Pid"]
@@ -95,7 +89,7 @@ class Stack:
 
     def remove_pods(self, node: str) -> None:
         pods = mount_at(self.alive("admin"), "/pods")["Source"]
-        purge = ("-m", self._program(skew.PURGE), "--purge", f"--endpoint={dockerhost.DEFAULT}")
+        purge = ("-m", _PURGE, "--purge", f"--endpoint={dockerhost.DEFAULT}")
         self.on_host("env", "MK8S_CONTAINERIZED=1", "python", *purge, f"--root-dir={pods}/{node}")
 
 

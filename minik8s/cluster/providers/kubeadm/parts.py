@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import os
-import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from urllib.parse import urlsplit
@@ -15,7 +14,7 @@ from minik8s.cluster.planning.kubeadm import control_plane
 from minik8s.cluster.planning.upstream import selection
 from minik8s.cluster.providers import probe
 from minik8s.cluster.providers.interface import DOWN, Foreground, Handle, Member, Row
-from minik8s.cluster.providers.kubeadm import checks, initscript, staticpods
+from minik8s.cluster.providers.kubeadm import checks, staticpods
 from minik8s.cluster.providers.kubeadm.foreground import static_pod
 from minik8s.cluster.providers.kubeadm.pods import STATIC_PODS, Pod, Pods
 from minik8s.cluster.providers.supervisor import logfile, parts, processtable, shell
@@ -114,14 +113,7 @@ class KubeadmNodes(parts.SupervisedNodes):
         """Log in to the node. A program with a service account is the user's own, and keeps the machine's files."""
         if config.account:
             return super().enter(node, command, config)
-        script = filesystem.own_path(self._cluster.home, node, initscript.PATH)
-        namespaces = self._pods.namespaces(node)
-        # stored by <= 0.7.0: the script finds no kubelet from a mount namespace of the shell's own
-        if script.is_file() and b"head -n 1 /proc/self/mountinfo" in script.read_bytes():
-            remedy = f"mk8s upgrade --name {self._cluster.home.name}"
-            print(f"{node} is of an earlier release. For the cluster's DNS in its shell: {remedy}", file=sys.stderr)
-            return shell.run_among_own_files(node, command, namespaces, None)
-        return shell.run_among_own_files(node, command, namespaces, config)
+        return shell.run_among_own_files(node, command, self._pods.namespaces(node), config)
 
 
 class KubeadmFaults(parts.SupervisedFaults):

@@ -9,7 +9,6 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import credentials
 from minik8s.cluster.planning.kubeadm import control_plane
 from minik8s.cluster.planning.upstream import selection
-from minik8s.cluster.processes import control
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import probe, rollout
 from minik8s.cluster.providers.interface import Startup
@@ -17,11 +16,8 @@ from minik8s.cluster.providers.kubeadm import checks, parts, programs, provision
 from minik8s.cluster.providers.kubeadm.addonprovider import AddonPodsProvider
 from minik8s.cluster.providers.kubeadm.addons import KubeadmAddons
 from minik8s.cluster.providers.kubeadm.pods import STATIC_PODS, Pods
-from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-
-_FORMER_KUBELET = "minik8s.cluster.providers._kubeadm.kubelet"  # stored by <= 0.7.0
 
 
 class KubeadmProvider(AddonPodsProvider):
@@ -38,25 +34,10 @@ class KubeadmProvider(AddonPodsProvider):
 
     def preflight(self, startup: Startup) -> None:
         checks.check(self.spec, startup.stored, startup.netns_error, is_running=self.is_running())
-        stored = startup.stored
-        is_changed = stored and (stored.config != self.spec.config or stored.node_names != self.spec.node_names)
-        if is_changed and self._has_previous_supervisor(startup):
-            raise ClusterError(
-                f"cluster {self.home.name} runs an earlier release, which cannot restart this one's kubelets: "
-                f"first run mk8s upgrade --name {self.home.name}"
-            )
         super().preflight(startup)
 
-    def _has_previous_supervisor(self, startup: Startup) -> bool:
-        """Return whether the supervisor starts the kubelets by a module's former name. An upgrade replaces it."""
-        if startup.options.adopt_running or not control.supervisor_alive(self.home):
-            return False
-        records = (pidfile.load(self.home.run / f"kubelet-{node}.pid") for node in self.spec.node_names)
-        return any(record and _FORMER_KUBELET in record.command for record in records)
-
     def provision_nodes(self, startup: Startup) -> None:
-        restarts_kubelets = not self._has_previous_supervisor(startup)
-        provision.provision(self.spec, self.home, startup.progress, restarts_kubelets=restarts_kubelets)
+        provision.provision(self.spec, self.home, startup.progress)
 
     def distribute_credentials(self) -> None:
         provision.refresh(self.spec, self.home)

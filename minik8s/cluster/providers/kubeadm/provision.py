@@ -28,10 +28,10 @@ from minik8s.images import layout
 from minik8s.util.host import statefile, userfile
 
 
-def provision(spec: Spec, home: Home, progress: Progress, *, restarts_kubelets: bool) -> None:
+def provision(spec: Spec, home: Home, progress: Progress) -> None:
     """Prepare every node for its kubelet, and undo ``service kubelet stop``. Call once the credentials exist.
 
-    If it ``restarts_kubelets``, a running one reads its changed settings now, and otherwise at its next start.
+    A running kubelet is restarted if its settings have changed.
     """
     flags = plan.flags(spec, home)
     if "nameserver" not in nodefiles.resolv_conf():
@@ -54,7 +54,7 @@ def provision(spec: Spec, home: Home, progress: Progress, *, restarts_kubelets: 
         except OSError as error:
             raise ClusterError(f"cannot set up the files of {node} in {directory}: {error}") from None
         kubelet = pidfile.running(home, f"kubelet-{node}")
-        if kubelet and restarts_kubelets and written & {nodefiles.KUBELET_CONFIG, nodefiles.KUBELET_FLAGS}:
+        if kubelet and written & {nodefiles.KUBELET_CONFIG, nodefiles.KUBELET_FLAGS}:
             kubelet.kill(signal.SIGTERM)  # the supervisor starts it again
             pidfile.await_exit({node: kubelet}, pidfile.KILL_TIMEOUT)
 

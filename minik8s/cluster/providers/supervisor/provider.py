@@ -44,9 +44,6 @@ class SupervisedProvider(Provider):
     def is_running(self) -> bool:
         return any(pidfile.running(self.home, name) for name in self.home.processes_recorded())
 
-    def runs_too_old_release(self) -> bool:
-        return releases.runs_too_old(self.home)
-
     def running_releases(self) -> list[str]:
         return releases.running(self.home)
 
