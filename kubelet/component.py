@@ -101,7 +101,6 @@ class Kubelet:
         root: bool,
         secrets_in_memory: bool = False,
     ) -> None:
-        self.options = options
         self.client = client
         self.runtime = runtime
         self.images = images
@@ -113,6 +112,9 @@ class Kubelet:
 
         self.layout = Layout(options.root_dir)
         self.layout.make()
+        disk = machine.observe(self.layout.root).capacity
+        options = options.for_disk(disk["nodefs.available"], disk["nodefs.inodesFree"])
+        self.options = options
         inspected = machine.inspect(self.layout.root, options.capacity, len(options.reserved_cpus))
         hard = {each.signal: each.amount for each in options.thresholds if each.grace is None}
         self.machine = replace(machine.reserve(inspected, options.reserved), eviction_hard=hard)

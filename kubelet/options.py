@@ -4,9 +4,9 @@ import posixpath
 import re
 import socket
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from minik8s.apimachinery import names, quantity, v1
 from minik8s.componentbase.flags import flag, parse, parts, period, several
@@ -15,11 +15,10 @@ from minik8s.componentbase.upstream import fields
 from minik8s.kubelet.cm.cpus import cpuset
 from minik8s.kubelet.network.localregistry import Address, read_address
 from minik8s.kubelet.sysctls import Allowlist
-from minik8s.kubelet.thresholds import SIGNALS, Threshold
+from minik8s.kubelet.thresholds import SIGNALS, Threshold, default_hard
 from minik8s.kubelet.volumes.hostpath import NodeMount
 from minik8s.util.formats.duration import parse_seconds
 
-_EVICTION_HARD = "memory.available<100Mi,nodefs.available<3%,nodefs.inodesFree<1%,pid.available<3%"
 #: In a KubeletConfiguration, these start at its file.
 _PATH_FLAGS = ("pod-manifest-path", "client-ca-file", "tls-cert-file", "tls-private-key-file", "resolv-conf")
 _MOUNT = re.compile(r"(/[^=]*)=(/.*?)(:ro)?")
@@ -277,7 +276,9 @@ class Options(Connecting, TlsOptions, Logging):
         read=_sysctls,
     )
     eviction_hard: dict[str, str] = flag(
-        _EVICTION_HARD, "thresholds below which pods are evicted immediately", read=_thresholds
+        default_hard(),
+        "thresholds below which pods are evicted immediately; the default asks for at most 2Gi and 100k inodes",
+        read=_thresholds,
     )
     eviction_soft: dict[str, str] = flag(
         "", "thresholds below which pods are evicted after a grace period", read=_thresholds
@@ -321,6 +322,8 @@ class Options(Connecting, TlsOptions, Logging):
         sign="positive",
     )
     log_max_files: int = flag(5, "maximum number of log files per container", name="container-log-max-files")
+    #: The fields whose flags were set.
+    given: frozenset[str] = frozenset()
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -356,6 +359,12 @@ class Options(Connecting, TlsOptions, Logging):
         if self.reserved_cpus:
             names.discard("cpu")
         return {name: self.system_reserved.get(name, 0) + self.kube_reserved.get(name, 0) for name in names}
+
+    def for_disk(self, size: int, inodes: int) -> Self:
+        """Return the options with the default thresholds for a disk of this many bytes and inodes, if none are set."""
+        if "eviction_hard" in self.given:
+            return self
+        return replace(self, eviction_hard=_thresholds(default_hard(size, inodes)))
 
     @property
     def thresholds(self) -> list[Threshold]:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from minik8s.apimachinery import quantity
+from minik8s.util.host.diskspace import EVICTION_BYTES, EVICTION_INODES, Margin
 
 #: Signal -> (the node condition that it causes, the starved resource).
 SIGNALS = {
@@ -56,6 +57,19 @@ class Threshold:
 def units(amount: str, capacity: int) -> int:
     """Resolve a quantity, or a percentage of ``capacity``, to a number."""
     return int(float(amount[:-1]) * capacity / 100) if amount.endswith("%") else quantity.value(amount)
+
+
+def default_hard(size: int = 0, inodes: int = 0) -> str:
+    """Return the default of ``--eviction-hard`` for a disk with this many bytes and inodes.
+
+    It has ``nodefs.available<3%`` for a disk of 50 GB, and ``nodefs.available<2Gi`` for one of 2 TB.
+    """
+    disk = f"nodefs.available<{_amount(EVICTION_BYTES, size)},nodefs.inodesFree<{_amount(EVICTION_INODES, inodes)}"
+    return f"memory.available<100Mi,{disk},pid.available<3%"
+
+
+def _amount(margin: Margin, total: int) -> str:
+    return margin.cap if margin.of(total) == margin.limit else f"{margin.percent}%"
 
 
 class PressureTracker:

@@ -5,7 +5,7 @@ import re
 import subprocess
 import sys
 
-from minik8s.kubelet import options
+from minik8s.util.host import diskspace
 from tests.conftest import REPOSITORY
 
 HANGING = """
@@ -122,10 +122,10 @@ def test_a_handler_error_fails_the_test_that_does_not_expect_it(tmp_path):
 
 
 def test_failure_below_the_kubelets_disk_threshold_names_the_disk(tmp_path):
-    threshold = int(re.search(r"nodefs.available<(\d+)%", options._EVICTION_HARD)[1])
+    threshold = diskspace.EVICTION_BYTES.percent
     below = _pytest(tmp_path, "tests.diskpressure", FAILING_ON_A_DISK.format(free=threshold - 1))
     assert f"(disk /: {threshold - 1} MB of 100 MB free)" in below
-    assert f"evict pods below {threshold}%" in below
+    assert f"evict pods below {threshold} MB" in below
     at_threshold = _pytest(tmp_path, "tests.diskpressure", FAILING_ON_A_DISK.format(free=threshold))
     assert "1 failed" in at_threshold
     assert "disk pressure" not in at_threshold

@@ -4,6 +4,7 @@ import asyncio
 import os
 import shlex
 from dataclasses import replace
+from typing import NamedTuple
 
 from minik8s.apimachinery import quantity
 from minik8s.cli.cmd.advice import local_command
@@ -30,6 +31,14 @@ _FREE_SPACE = "Free disk space, for example with one of these commands. What the
 _WAIT = (
     "Wait: the node's condition ends five minutes after its disk has room, unless the kubelet's flags say otherwise."
 )
+
+
+class _Shortfall(NamedTuple):
+    """The bytes or inodes that a disk lacks to reach the eviction threshold ``setting``."""
+
+    setting: str
+    missing: int
+    is_inodes: bool
 
 
 async def with_usage[ResultT: Diagnosis | Survey](
@@ -63,17 +72,33 @@ async def _explain(findings: list[Finding], client: Client, provider: Provider) 
         disk = str(diskspace.containing(home.path))
     explained = {}
     short = []
+    shortfalls = []
     is_full = any(finding.reason == "DiskFull" for finding in local) or (is_home_full and not elsewhere)
     for finding in local:
-        if not is_full and await _has_room(client, finding.path[-1].name, room):
+        met = None if is_full else await _shortfalls(client, finding.path[-1].name, room)
+        if met == []:
             explained[id(finding)] = replace(finding, details=(f"there is room again ({disk})",), advice=_WAIT)
         else:
             short.append(finding)
+            shortfalls += met or ()
     if short:
         uses = elsewhere.uses if elsewhere else await asyncio.to_thread(diskusage.measure, home, spec)
         details = (f"{disk}; the cluster uses:", *await _rows(client, uses, provider, on_nodes=bool(elsewhere)))
-        explained[id(short[0])] = replace(short[0], details=details, advice=_FREE_SPACE)
+        explained[id(short[0])] = replace(short[0], details=details, advice=_advice(shortfalls, uses))
     return explained
+
+
+def _advice(shortfalls: list[_Shortfall], uses: list[Use]) -> str:
+    """Say how much to free for which threshold, and whether the cluster has that much."""
+    if not shortfalls:
+        return _FREE_SPACE
+    worst = max(shortfalls, key=lambda each: (not each.is_inodes, each.missing))
+    amount = f"{worst.missing} inodes" if worst.is_inodes else megabytes(max(worst.missing, _MEGABYTE), 0)
+    if worst.is_inodes or sum(use.size for use in uses) >= worst.missing:
+        how = ", for example with one of these commands. What they delete is lost"
+    else:
+        how = ". The cluster uses less than that, so delete other files of this disk"
+    return f"Free disk space, at least {amount}{how}. Or lower the kubelet's flag {worst.setting}."
 
 
 def _with[ResultT: Diagnosis | Survey](result: ResultT, explained: dict[int, Finding]) -> ResultT:
@@ -81,22 +106,24 @@ def _with[ResultT: Diagnosis | Survey](result: ResultT, explained: dict[int, Fin
     return replace(result, findings=tuple(explained.get(id(each), each) for each in result.findings))
 
 
-async def _has_room(client: Client, node: str, room: Room) -> bool:
-    """Return whether the disk is known to be above the hard eviction thresholds of a node's kubelet."""
+async def _shortfalls(client: Client, node: str, room: Room) -> list[_Shortfall] | None:
+    """Return the eviction thresholds of a node's kubelet that the disk is below, or None if it does not tell them."""
     try:
         answer = await client.json("GET", f"/api/v1/nodes/{node}/proxy/configz", timeout=_TIMEOUT)
     except ApiError, TransportError:
-        return False
+        return None
     configuration = answer["kubeletconfig"]
     amounts = {"available": (room.free, room.size), "inodesFree": (room.free_inodes, room.inodes)}
-    for field in ("evictionHard", "evictionSoft"):
+    shortfalls = []
+    for field, flag in (("evictionHard", "eviction-hard"), ("evictionSoft", "eviction-soft")):
         for signal, least in (configuration.get(field) or {}).items():
             resource, _, measure = signal.partition(".")
-            if resource in ("nodefs", "imagefs"):
+            if resource in ("nodefs", "imagefs") and least != "100%":  # which disables a threshold
                 free, total = amounts[measure]
-                if free < (float(least[:-1]) * total / 100 if least.endswith("%") else quantity.value(least)):
-                    return False
-    return True
+                wanted = int(float(least[:-1]) * total / 100) if least.endswith("%") else quantity.value(least)
+                if total and free < wanted:
+                    shortfalls.append(_Shortfall(f"{flag}: {signal}<{least}", wanted - free, measure == "inodesFree"))
+    return shortfalls
 
 
 async def _rows(client: Client, uses: list[Use], provider: Provider, *, on_nodes: bool) -> list[str]:

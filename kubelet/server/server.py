@@ -187,6 +187,7 @@ class KubeletServer:
             "containerLogMaxSize": str(options.log_max_size),
             "containerLogMaxFiles": options.log_max_files,
             "evictionHard": options.eviction_hard,
+            "evictionSoft": options.eviction_soft,
             "kind": "KubeletConfiguration",
             "apiVersion": "kubelet.config.k8s.io/v1beta1",
         }

@@ -15,6 +15,7 @@ from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.criapi import LinuxResources
 from minik8s.kubelet.network import cnifiles
 from minik8s.kubelet.network.cni import plugin
+from minik8s.kubelet.thresholds import default_hard
 from minik8s.util import wait
 
 _LISTENER_SECONDS = 120.0
@@ -45,7 +46,7 @@ def prepare(flags: list[str]) -> list[str]:
     paths = ContainerdPaths(home)
     _await_listener(paths.agent)  # it has imported the pause image by then
     _await_listener(paths.socket)  # or the kubelet exits
-    added = [f"--cgroup-root={_create_cgroup(home.parent)}"]
+    added = [f"--cgroup-root={_create_cgroup(home.parent)}", *_default_thresholds(flags, root)]
     if not any(flag.startswith("--config=") for flag in flags):
         added.append(f"--config={_write_configuration(home)}")
     _share_mounts(root)
@@ -65,6 +66,14 @@ def prepare_runtime(paths: ContainerdPaths) -> None:
     _SHIM_SOCKETS.mkdir(mode=0o711, exist_ok=True)
     _share_mounts(paths.home)  # the pods' network namespaces are mounted there, and outlive this process
     cnifiles.enter(paths.cni_files, {}, shared=paths.home)
+
+
+def _default_thresholds(flags: list[str], root: Path) -> list[str]:
+    """Return the flag with our kubelet's eviction thresholds for the disk of ``root``, unless the user has set some."""
+    if any(flag.partition("=")[0] == "--eviction-hard" for flag in flags):
+        return []
+    disk = os.statvfs(root)
+    return [f"--eviction-hard={default_hard(disk.f_frsize * disk.f_blocks, disk.f_files)}"]
 
 
 def _await_listener(path: Path, seconds: float = _LISTENER_SECONDS) -> None:

@@ -4,6 +4,7 @@ import pytest
 
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.options import read
+from minik8s.kubelet.thresholds import Observations, PressureTracker
 from tests.kubelet.making import NEEDED
 
 
@@ -68,3 +69,22 @@ def test_node_capacity_and_mount_flags_override_the_machine(tmp_path: Path) -> N
 def test_a_threshold_of_100_percent_is_disabled_and_containerfs_is_accepted() -> None:
     options = read([*NEEDED, "--eviction-hard=nodefs.available<100%,imagefs.available<0%,containerfs.available<5%"])
     assert [each.signal for each in options.thresholds] == ["containerfs.available"]
+
+
+@pytest.mark.parametrize(
+    ("flags", "size", "inodes", "free", "free_inodes", "is_pressed"),
+    [
+        ([], 2000 << 30, 10**8, 3 << 30, 200_000, False),
+        ([], 2000 << 30, 10**8, 1 << 30, 200_000, True),
+        ([], 2000 << 30, 10**8, 3 << 30, 90_000, True),
+        ([], 10 << 30, 10**6, 400 << 20, 20_000, False),
+        ([], 10 << 30, 10**6, 200 << 20, 20_000, True),
+        (["--eviction-hard=nodefs.available<3%"], 2000 << 30, 10**8, 50 << 30, 200_000, True),
+        (["--eviction-hard="], 2000 << 30, 10**8, 0, 0, False),
+    ],
+)
+def test_only_the_default_thresholds_are_capped(flags, size, inodes, free, free_inodes, is_pressed) -> None:
+    signals = ("nodefs.available", "nodefs.inodesFree")
+    disk = Observations(*(dict(zip(signals, pair, strict=True)) for pair in ((free, free_inodes), (size, inodes))))
+    thresholds = read([*NEEDED, *flags]).for_disk(size, inodes).thresholds
+    assert bool(PressureTracker(thresholds, 0).synchronize(disk, 0)) == is_pressed

@@ -13,6 +13,22 @@ _MEGABYTE = 10**6
 _RESERVE = 100 * _MEGABYTE
 
 
+class Margin(NamedTuple):
+    """What a disk is to keep free of its bytes or inodes: a percentage, but no more than ``limit``."""
+
+    percent: int
+    limit: int
+    cap: str  # the limit as a quantity
+
+    def of(self, total: int) -> int:
+        return min(total * self.percent // 100, self.limit)
+
+
+#: The kubelet's default eviction thresholds. The disk is the user's own, and 3% of a large one are 60 GB.
+EVICTION_BYTES = Margin(3, 2 << 30, "2Gi")
+EVICTION_INODES = Margin(1, 100_000, "100k")
+
+
 class Disk(NamedTuple):
     """A file system. ``size`` and ``free`` are in bytes; ``free`` leaves out what is reserved for root."""
 

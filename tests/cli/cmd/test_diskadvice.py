@@ -94,6 +94,16 @@ def test_a_disk_that_has_room_again_needs_only_waiting(home):
     assert explained().advice.startswith("Free disk space")
 
 
+def test_the_advice_names_the_threshold_and_whether_the_cluster_can_free_enough(home):
+    (home.path.parent / "films").write_bytes(bytes(32 * MEGABYTE))
+    advice = explained().advice
+    assert "at least 2 MB. The cluster uses less than that" in advice
+    assert advice.endswith("eviction-hard: nodefs.available<10%.")
+    (home.path / "logs").mkdir(exist_ok=True)
+    (home.path.parent / "films").rename(home.path / "logs/scheduler.log")
+    assert "at least 2 MB, for example with one of these commands" in explained().advice
+
+
 def test_emptying_a_claim_keeps_a_disk_that_is_mounted_in_it(home):
     volume = home.path / "nodes/node-1/local-volumes/pvc-1"
     with sharing.own_disk(volume / "archive"):

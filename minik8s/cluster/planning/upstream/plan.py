@@ -232,11 +232,7 @@ def _kubelet(upstream: Process, node: str, home: Home) -> Process:
         fail_swap_on="false",
         # As ours: the disk is the user's, and an image that was loaded cannot be pulled again.
         image_gc_high_threshold=100,
-        eviction_hard="memory.available<100Mi,nodefs.available<3%,nodefs.inodesFree<1%,pid.available<3%",
     )
     configured_flags = _without(upstream.flags, "root-dir", "container-runtime-endpoint")
-    flags = (
-        *_without(defaults, *map(_name, configured_flags)),
-        *configured_flags,
-    )  # or a second --eviction-hard would add to the first
+    flags = (*_without(defaults, *map(_name, configured_flags)), *configured_flags)
     return _with_healthz(replace(upstream, module="minik8s.kubelet.upstream", flags=flags))
