@@ -24,6 +24,7 @@ from minik8s.cluster.host import (
     limits,
     remedies,
     scope,
+    subids,
     trials,
 )
 from minik8s.cluster.host.findings import RESTART, UNKNOWN, Finding, Host, has_flag
@@ -165,17 +166,20 @@ def _subordinate_ids(host: Host) -> Finding | None:
         return None
     lost = "a container has one user only, so images that chown or switch users (nginx, postgres, redis) fail"
     finding = Finding("", lost, brief="a container has one user only")
-    ranges = rootless.subordinate_ids(outer_user())
     missing = {}
+    separator = " && "
     commands: tuple[Command, ...] = ()
     if helper := next((name for name in ("newuidmap", "newgidmap") if not shutil.which(name)), None):
         missing[f"{helper} is missing"] = remedies.install("uidmap")
         commands += remedies.installation("uidmap")
-    if ranges is None:
-        missing["/etc/subuid and /etc/subgid give you no 65536 ids"] = remedies.add_subordinate_ids()
-        commands += remedies.subordinate_id_range()
-    if missing or ranges is None:
-        fix = " && ".join(missing.values())
+    try:
+        ranges = subids.find(outer_user())
+    except subids.Unavailable as unavailable:
+        missing[str(unavailable)] = unavailable.fix
+        commands += unavailable.commands
+        separator = separator if unavailable.commands else "\n       and "
+    if missing:
+        fix = separator.join(missing.values())
         return finding._replace(condition=", and ".join(missing), fix=fix, commands=commands, then=RESTART)
     if rootless.is_inside():  # no ids can be mapped from here
         fix = f"mk8s doctor tries to map them; once it can: {network.restart_command(host.spec)}"
@@ -186,11 +190,7 @@ def _subordinate_ids(host: Host) -> Finding | None:
 
 
 def _mapping_fix() -> str:
-    try:
-        is_login_group = os.getgid() == pwd.getpwuid(os.getuid()).pw_gid
-    except KeyError:
-        return f"give user {os.getuid()} a line in /etc/passwd, which newuidmap needs"
-    if not is_login_group:
+    if os.getgid() != pwd.getpwuid(os.getuid()).pw_gid:
         return "leave the shell of newgrp or sg, or log in again: newuidmap works only with your login group"
     return UNKNOWN
 

@@ -222,11 +222,6 @@ def _text(file: str | Path) -> str:
     return ""
 
 
-def add_subordinate_ids() -> str:
-    """Return the command that assigns the user an unused range of subordinate ids."""
-    return shown(subordinate_id_range())
-
-
 def lingering() -> tuple[Command, ...]:
     return (_command("loginctl", "enable-linger", user_name()),)
 

@@ -14,7 +14,6 @@ import ctypes
 import errno
 import os
 import pickle
-import pwd
 import shutil
 import signal
 import socket
@@ -27,7 +26,7 @@ from ipaddress import ip_network
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import remedies
+from minik8s.cluster.host import remedies, subids
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning.fullplan import EGRESS_PORT, HOST_PATH
 from minik8s.cluster.state import pidfile
@@ -50,7 +49,6 @@ _DNS_PORT = 53
 
 _is_inside = False
 
-_SUBORDINATE_IDS = (1 << 16) - 1
 _PR_CAP_AMBIENT = 47
 _PR_CAP_AMBIENT_RAISE = 2
 _CAPABILITY_VERSION = 0x20080522
@@ -288,27 +286,11 @@ def _start_id_mapper(user: int, group: int) -> subprocess.Popen[bytes] | None:
     return subprocess.Popen(["sh", "-c", script, *words], stdin=pipe, stdout=null, stderr=null)
 
 
-def subordinate_ids(user: int) -> list[tuple[int, int]] | None:
-    """Return the user's subordinate uid range and gid range, each as ``(first id, count)``.
-
-    Return None if either is missing or has fewer than 65535 ids.
-    """
-    with contextlib.suppress(KeyError, OSError, ValueError):
-        names = {str(user), pwd.getpwuid(user).pw_name}
-        return [_subordinate(file, names) for file in ("/etc/subuid", "/etc/subgid")]
+def subordinate_ids(user: int) -> tuple[subids.Range, subids.Range] | None:
+    """Return the ranges of uids and gids that a new user namespace gets, or None. A host check says why it has none."""
+    with contextlib.suppress(subids.Unavailable):
+        return subids.find(user)
     return None
-
-
-def _subordinate(file: str, names: set[str]) -> tuple[int, int]:
-    """Return the user's ``(first id, count)`` from a subuid or subgid file. Raises KeyError if the range is too small
-    for images.
-    """
-    for line in Path(file).read_text().splitlines():
-        name, _, numbers = line.partition(":")
-        first, _, count = numbers.partition(":")
-        if name in names and int(count) >= _SUBORDINATE_IDS:
-            return int(first), _SUBORDINATE_IDS
-    raise KeyError(file)
 
 
 def raise_ambient_capabilities() -> None:
