@@ -40,6 +40,11 @@ from minik8s.images.streams import open_stream
 from minik8s.images.tarentries import open_tar
 from minik8s.util.formats import gostructs
 
+_NOT_AN_IMAGE = (
+    "An image's archive, as from docker save, has only a few for each layer. If this one holds a file system, as from "
+    "docker export, unpack it and run: mk8s image build DIR --from scratch --tag NAME. "
+    "If it holds many images, save them one by one"
+)
 _MAX_ENTRIES = 25_000  # a layer takes at most four
 _MAX_NAMES = 32 << 20  # bytes of all names and link targets
 _MAX_LINKS = 10
@@ -103,10 +108,10 @@ class Tar:
         name_bytes = 0
         for count, member in enumerate(archive, 1):
             if count > _MAX_ENTRIES:
-                raise InvalidImage(f"it has more than {_MAX_ENTRIES} entries")
+                raise InvalidImage(f"it has more than {_MAX_ENTRIES} entries. {_NOT_AN_IMAGE}")
             name_bytes += len(os.fsencode(member.name + member.linkname))
             if name_bytes > _MAX_NAMES:
-                raise InvalidImage(f"its entries' names together exceed the limit of {_MAX_NAMES >> 20} MiB")
+                raise InvalidImage(f"its entries' names together exceed {_MAX_NAMES >> 20} MiB. {_NOT_AN_IMAGE}")
             name = posixpath.normpath(member.name)
             if member.issym():  # Docker writes a layer that two images share once
                 self._links[name] = posixpath.normpath(posixpath.join(posixpath.dirname(name), member.linkname))
@@ -379,12 +384,15 @@ def opened(path: str, scratch: Path, reserve: int) -> Iterator[Archive]:
 
     Input that is not seekable is first copied to ``scratch``, leaving ``reserve`` bytes of that disk free.
     """
+    source = "standard input" if path == "/dev/stdin" else path
     copies = [scratch / f"archive.{os.getpid()}.{number}" for number in range(2)]
     try:
         try:
             archive = _open(path, copies, Budget.of_disk(str(scratch), reserve))
         except (ValueError, EOFError, zlib.error) as error:
-            raise InvalidImage(f"the archive cannot be read: {error}") from None
+            raise InvalidImage(f"{source}: the archive cannot be read: {error}") from None
+        except InvalidImage as error:
+            raise InvalidImage(f"{source}: {error}") from None
         yield archive
     finally:
         for copy in copies:

@@ -54,5 +54,6 @@ def test_an_image_archive_may_reach_its_limits(tmp_path, monkeypatch, limit: str
     file.write_bytes(entry() * 3)
     archive.Tar(file)
     file.write_bytes(entry() * 4)
-    with pytest.raises(InvalidImage, match=words):
-        archive.Tar(file)
+    message = f"{file}: .*{words}.*mk8s image build DIR --from scratch"
+    with pytest.raises(InvalidImage, match=message), archive.opened(str(file), tmp_path, 0):
+        pass
