@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from minik8s.cli.util.session import Session
 
 _PACKING_FLAGS = ("from", "to", "cmd", "entrypoint", "env", "user", "workdir", "no-ignore")
-_CLUSTER_FLAGS = ("name", "cluster-name", "kubeconfig", "context")
+_DOCKERFILES = ("Dockerfile", "dockerfile", "Containerfile")
 
 
 class RestartFlags(ClusterNameFlags):
@@ -77,15 +77,17 @@ async def load(session: Session, options: ImageLoadOptions) -> int:
 
 class ImageBuildOptions(RestartFlags):
     file: str = flags.string(
-        "Dockerfile to build with docker, podman or buildah (default: none; DIR becomes one layer)", short="f"
+        "Dockerfile to build with docker, podman or buildah (default: DIR's, unless --from is given)", short="f"
     )
-    build_arg: list[str] = flags.string_array("with -f: build argument as NAME=VALUE; may be repeated")
-    target: str = flags.string("with -f: stage to build")
+    build_arg: list[str] = flags.string_array("the Dockerfile's build argument as NAME=VALUE; may be repeated")
+    target: str = flags.string("the Dockerfile's stage to build")
     tag: str = flags.string("name and tag of the new image (required)", short="t")
     cmd: str = flags.string("default command, such as '/server --port 80'")
     entrypoint: str = flags.string("entrypoint, which precedes the command")
     env: list[str] = flags.string_array("environment variable as NAME=VALUE; may be repeated")
-    from_: str = flags.string("base image, of the cluster or a registry; mk8s.local/host has this machine's programs")
+    from_: str = flags.string(
+        "add DIR to this image, and read no Dockerfile; mk8s.local/host has this machine's programs, scratch nothing"
+    )
     no_ignore: bool = flags.boolean("also pack what DIR/.dockerignore lists")
     to: str = flags.string("path of the directory inside the image", default="/")
     image_user: str = flags.string("user to run as: a UID, or a name in the image's /etc/passwd", name="user")
@@ -97,21 +99,23 @@ class ImageBuildOptions(RestartFlags):
     ImageBuildOptions,
     usage="DIR [-- BUILDER-FLAGS]",
     examples="""
-    mk8s image build . -f Dockerfile -t shop:1 --restart
-    mk8s image build . -f Dockerfile -t shop:1 --target test -- --no-cache
+    mk8s image build . -t shop:1 --restart
+    mk8s image build . -f ci/Dockerfile -t shop:1 --target test -- --no-cache
     mk8s image build . -t shop:1 --from python:3.14-slim --to /app --cmd 'python /app/main.py'
-    mk8s image build ./out -t shop:1.2 --cmd '/server --port 80' --env MODE=test
+    mk8s image build ./out -t shop:1.2 --from scratch --cmd '/server --port 80' --env MODE=test
     mk8s image build . -t operator:1 --from mk8s.local/host --to /app --cmd 'python3 /app/main.py'
     """,
 )
 async def build(session: Session, options: ImageBuildOptions) -> int:
-    """Build an image from a Dockerfile with ``-f``, and otherwise by packing a directory."""
-    own_words = options.before_dash or 1  # the directory may follow the --, too
+    """Build an image from a Dockerfile. With ``--from``, or if there is none, pack the directory instead."""
+    # The directory may follow the --, too.
+    own_words = len(options.words) if options.before_dash is None else options.before_dash or 1
     if len(options.words[:own_words]) != 1 or not options.tag:
         raise UsageError("one directory and --tag NAME are required")
     directory, *passed_on = options.words
-    flags = _builder_flags(options, directory, passed_on) if options.file else []
-    request = None if options.file else _packing_request(options, directory, passed_on)
+    file = options.file or ("" if options.from_ else _dockerfile_in(directory))
+    flags = _builder_flags(options, file, directory, passed_on) if file else []
+    request = None if file else _packing_request(options, directory, passed_on)
     result = Result()
     try:
         home = _home(session, options)
@@ -120,34 +124,44 @@ async def build(session: Session, options: ImageBuildOptions) -> int:
             context = f"./{directory}" if directory.startswith("-") else directory
             with catalog.building(home, context, options.tag, flags, loaded=result.loaded) as code:
                 return await _settle(home, options, result.loaded, code)
-        _warn_of_dockerfile(directory, options)
         code = catalog.submit(home, request, result=result)
         return await _settle(home, options, result.loaded, code)
     except ClusterError as error:
         raise CliError(str(error)) from None
 
 
-def _builder_flags(options: ImageBuildOptions, directory: str, passed_on: list[str]) -> list[str]:
+def _dockerfile_in(directory: str) -> str:
+    """Return the path of a directory's Dockerfile, even if that is a broken link; empty if it has none."""
+    return next(filter(os.path.lexists, (os.path.join(directory, name) for name in _DOCKERFILES)), "")
+
+
+def _builder_flags(options: ImageBuildOptions, file: str, directory: str, passed_on: list[str]) -> list[str]:
     if misplaced := [flag for flag in _PACKING_FLAGS if flag in options.given]:
-        raise UsageError(f"--{misplaced[0]} does not go with -f: the Dockerfile decides what the image has")
+        if options.file:
+            raise UsageError(f"--{misplaced[0]} does not go with -f: the Dockerfile decides what the image has")
+        raise UsageError(
+            f"--{misplaced[0]} does not go with {file}: leave the flag out to build that file, "
+            "or pack the directory with --from IMAGE or --from scratch"
+        )
     if not os.path.isdir(directory):
         raise CliError(f"{directory} is not a directory")
-    if options.file != "-" and not os.path.exists(options.file):
-        inside = os.path.join(directory, options.file)
+    if file != "-" and not os.path.exists(file):
+        inside = os.path.join(directory, file)
         advice = f"; for the one in the directory, use -f {shlex.quote(inside)}" if os.path.exists(inside) else ""
-        raise CliError(f"{options.file}: there is no such file{advice}")
+        raise CliError(f"{file}: there is no such file{advice}")
     # Podman and Buildah would look for a relative path in the directory, too.
-    flags = [f"--file={options.file if options.file == '-' else os.path.abspath(options.file)}"]
+    flags = [f"--file={file if file == '-' else os.path.abspath(file)}"]
     flags += [f"--build-arg={argument}" for argument in options.build_arg]
     flags += [f"--target={options.target}"] if options.target else []
     return [*flags, *passed_on]
 
 
 def _packing_request(options: ImageBuildOptions, directory: str, passed_on: list[str]) -> Build:
+    remedy = "leave out --from" if options.from_ else f"{directory} has none, so name one with -f"
     if options.build_arg or options.target:
-        raise UsageError("--build-arg and --target need a Dockerfile: add -f Dockerfile")
+        raise UsageError(f"--build-arg and --target need a Dockerfile: {remedy}")
     if passed_on:
-        raise UsageError("one directory and --tag NAME are required; flags for the builder need -f Dockerfile and --")
+        raise UsageError(f"flags for the builder need a Dockerfile: {remedy}")
     try:
         entrypoint = shlex.split(options.entrypoint)
         cmd = shlex.split(options.cmd)
@@ -155,14 +169,6 @@ def _packing_request(options: ImageBuildOptions, directory: str, passed_on: list
         raise CliError(f"cannot parse --cmd or --entrypoint: {error}") from None
     request = Build(os.path.abspath(directory), options.tag, options.from_, options.to, entrypoint, cmd, options.env)
     return request._replace(workdir=options.workdir, user=options.image_user, no_ignore=options.no_ignore)
-
-
-def _warn_of_dockerfile(directory: str, options: ImageBuildOptions) -> None:
-    candidates = [os.path.normpath(os.path.join(directory, name)) for name in ("Dockerfile", "Containerfile")]
-    if file := next(filter(os.path.isfile, candidates), ""):
-        cluster = [f"--{flag.name}={value}" for flag, value in options.typed if flag.name in _CLUSTER_FLAGS]
-        command = shlex.join(["mk8s", "image", "build", directory, "-f", file, "-t", options.tag, *cluster])
-        print(f"warning: {file} is not read without -f; to build it, run: {command}", file=sys.stderr)
 
 
 def _check_restart(home: Home, options: ImageBuildOptions | ImageLoadOptions) -> None:

@@ -441,9 +441,10 @@ class Cluster:
     ) -> None:
         """Build an image into every node, like ``mk8s image build``.
 
-        ``dockerfile``, a path relative to ``folder``, is built by Docker, Podman or Buildah, with ``build_args`` and
-        up to the stage ``target``. Without it, the directory is copied to the path ``to`` in the image ``base``, and
-        ``cmd`` is the command. ``flags`` are further arguments, such as ``["--restart", "--", "--no-cache"]``.
+        The folder's Dockerfile, or ``dockerfile``, a path relative to ``folder``, is built by Docker, Podman or
+        Buildah, with ``build_args`` and up to the stage ``target``. With ``base``, or if there is no Dockerfile, the
+        directory is instead copied to the path ``to`` in the image ``base``, and ``cmd`` is the command. ``flags`` are
+        further arguments, such as ``["--restart", "--", "--no-cache"]``.
         """
         values = {"from": base, "to": "" if to == "/" else to, "cmd": cmd, "target": target}
         values["file"] = str(Path(folder, dockerfile)) if dockerfile else ""

@@ -25,14 +25,18 @@ def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def test_the_first_builder_that_works_gets_the_flags(tmp_path, capfd):
+@pytest.mark.parametrize(
+    ("name_of_file", "choice"), [("Dockerfile", []), ("Containerfile", []), ("other", ["-f", "my app/other"])]
+)
+def test_the_first_builder_that_works_gets_the_file_and_the_flags(tmp_path, capfd, name_of_file, choice):
+    (tmp_path / "my app/Dockerfile").rename(tmp_path / "my app" / name_of_file)
     for name, script in (("docker", "#!/bin/sh\necho no daemon >&2; exit 1"), ("buildah", FAILING_BUILDER)):
         (tmp_path / name).write_text(script)
         (tmp_path / name).chmod(0o755)
-    flags = ["-f", "my app/Dockerfile", "-t", "a:1", "--build-arg", "A=b c,d", "--target", "test", "--", "--no-cache"]
+    flags = [*choice, "-t", "a:1", "--build-arg", "A=b c,d", "--target", "test", "--", "--no-cache"]
     assert run("image build", ["my app", *flags]) == 1
     output, errors = capfd.readouterr()
-    file = f"--file={tmp_path}/my app/Dockerfile"
+    file = f"--file={tmp_path}/my app/{name_of_file}"
     passed = [file, "--build-arg=A=b c,d", "--target=test", "--no-cache"]
     words = [word for word in output.splitlines() if not word.startswith("--iidfile=")]
     assert words == ["build", "--layers", "--tag=a:1", *passed, "my app"]
@@ -43,11 +47,12 @@ def test_the_first_builder_that_works_gets_the_flags(tmp_path, capfd):
 @pytest.mark.parametrize(
     ("flags", "complaint"),
     [
-        (["-f", "my app/Dockerfile"], "use --from IMAGE in place of -f"),
+        ([], "use --from IMAGE, without -f"),
         (["-f", "Dockerfile"], "use -f 'my app/Dockerfile'"),
         (["-f", "my app/Dockerfile", "--cmd=x"], "--cmd does not go with -f"),
-        (["--target=test"], "add -f Dockerfile"),
-        (["--", "--no-cache"], "need -f Dockerfile"),
+        (["--cmd=x"], "--from scratch"),
+        (["--from=a", "--target=test"], "leave out --from"),
+        (["--from=a", "--", "--no-cache"], "leave out --from"),
         (["other"], "one directory"),
         (["--restart"], "is not running"),
     ],
@@ -66,7 +71,8 @@ def test_in_composes_admin_the_error_has_the_two_commands_that_work(tmp_path, mo
     ]
 
 
-def test_a_dockerfile_that_is_not_read_is_named_with_its_command(monkeypatch, capsys):
-    monkeypatch.setattr(catalog, "submit", lambda *arguments, result: 0)
-    assert run("image build", ["-t", "a:1", "--name=default", "--", "my app"]) == 0
-    assert "run: mk8s image build 'my app' -f 'my app/Dockerfile' -t a:1 --name=default\n" in capsys.readouterr().err
+def test_with_a_base_the_dockerfile_is_not_read(monkeypatch, capsys):
+    requests = []
+    monkeypatch.setattr(catalog, "submit", lambda home, request, result: requests.append(request) or 0)
+    assert run("image build", ["-t", "a:1", "--name=default", "--from=scratch", "--", "my app"]) == 0
+    assert ([request.base for request in requests], capsys.readouterr().err) == (["scratch"], "")

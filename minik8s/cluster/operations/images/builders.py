@@ -256,7 +256,7 @@ def choose() -> tuple[Docker, list[str]]:
         f"a Dockerfile needs Docker, Podman or Buildah, and none {'works' if refusals else 'is installed'}",
         *refusals,
         f"install one with: {install}",
-        "or add the directory to a base image, which needs no builder: use --from IMAGE in place of -f",
+        "or add the directory to a base image, which needs no builder: use --from IMAGE, without -f",
     ]
     raise ClusterError("\n  ".join(lines))
 
