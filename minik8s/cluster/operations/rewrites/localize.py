@@ -1,4 +1,4 @@
-"""Computes how stored objects must change when their cluster's directory or subnet has changed."""
+"""Computes how stored objects must change when their cluster's directory, subnet or registry has changed."""
 
 import contextlib
 import os
@@ -16,7 +16,7 @@ from minik8s.cluster.operations.rewrites import userfiles
 from minik8s.cluster.planning import flagfiles, machine
 from minik8s.cluster.processes import control
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.spec import REGISTRY, Spec
 from minik8s.cluster.state.variants import Bridged
 from minik8s.util.host import programs
 
@@ -35,6 +35,8 @@ _POD_CIDR = re.compile(rb'"podCIDR":("\d+\.\d+\.)')
 #: Likewise for a Node's own address, which is all that moves if the user chose the pod range.
 _NODE_ADDRESS = re.compile(rb'"address":("\d+\.\d+\.)')
 _POD_CIDR6 = re.compile(rb'("fd00:10:\d+:)')
+#: KEP-1755's ConfigMap, which has the name that the registry had when the objects were stored.
+_REGISTRY_HOSTING = "/registry/configmaps/kube-public/local-registry-hosting"
 _ENCRYPTED = b"k8s:enc:"
 _PROTOBUF = b"k8s\0"
 _CORRUPT = (ValueError, LookupError, TypeError, AttributeError)
@@ -64,7 +66,26 @@ def changes(
             new = _moved_volume(value, spec, home, former) if is_volume else _renumbered(key, value, prefixes)
             if new != value:
                 changed[key] = new
+    changed |= _renamed_images({**values, **changed}, spec, keys_in or home)
     return changed | transform(values, changed, spec, keys_in or home)
+
+
+def _renamed_images(values: Mapping[str, bytes], spec: Spec, home: Home) -> dict[str, bytes]:
+    """Return the objects, in JSON, that name an image by a former port of the cluster's registry, with today's name.
+
+    A copy's pods would otherwise pull from the original's registry, or from none.
+    """
+    if not spec.registry_address or not (home.path / REGISTRY).is_dir():  # under Compose, a copy lacks the contents
+        return {}
+    hosting = decrypted(values, (_REGISTRY_HOSTING,), spec, home).get(_REGISTRY_HOSTING, b"")
+    announced = re.search(rb'host: \\"([^\\]+)', hosting)
+    address = spec.registry_address.encode()
+    if not announced or announced[1] == address:
+        return {}
+    name = re.compile(rb'("(?:image|reference)":")' + re.escape(announced[1]) + b"/")
+    objects = decrypted(values, ("/registry/",), spec, home)
+    renamed = {key: name.sub(rb"\g<1>" + address + b"/", value) for key, value in objects.items() if name.search(value)}
+    return renamed | {_REGISTRY_HOSTING: hosting.replace(announced[1], address)}
 
 
 def without_other_planes(values: Mapping[str, bytes], spec: Spec, home: Home) -> dict[str, bytes | None]:

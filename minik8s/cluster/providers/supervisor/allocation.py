@@ -37,6 +37,8 @@ def allocate(startup: Startup, reservations: Reservations, supervisor_pid: int) 
     if spec.config.pod_subnet and not running:
         podsubnet.check_free(spec, str(home.path))
     taken = reservations.ports(supervisor_pid) | {port for other in neighbours for port in other.ports.values()}
+    if original and spec.members and not running and not startup.options.registry_port:
+        _move_registry_port(spec, taken, startup.progress)
     _allocate_ports(spec, taken, running, startup.options, startup.progress)
     if home.exists() and _addresses_in_store(spec) != stored_addresses:
         inventory.begin_relocation(home)
@@ -179,6 +181,15 @@ def check_subnet(subnet: str, spec: Spec) -> None:
         raise ClusterError(f"--subnet {subnet}: use a private /16, such as {_EXAMPLE}; Services have {services}")
     if not isinstance(spec.network, HostBridge):
         raise ClusterError("--subnet needs root: without it, a cluster takes no subnet from this machine")
+
+
+def _move_registry_port(spec: Spec, taken: set[int], progress: Progress) -> None:
+    """Give the registry of a copied or moved cluster another port, if its own is in use. The images' names follow."""
+    port = spec.ports.get(REGISTRY)
+    if spec.config.registry and port and (port in taken or not ports.is_free(port)):
+        former = spec.registry_address
+        spec.ports[REGISTRY] = ports.choose(port + 1, {*taken, *spec.ports.values()})
+        progress.note(f"{former} is in use: the registry gets {spec.registry_address}, also in the workloads' images")
 
 
 def _allocate_ports(spec: Spec, taken: set[int], running: set[str], options: UpOptions, progress: Progress) -> None:
