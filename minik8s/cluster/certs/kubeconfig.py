@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import copy
 import logging
 import os
 import re
@@ -16,6 +17,7 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.environment import kubeconfig_of
 from minik8s.cluster.state.home import OWN_KUBECONFIG, Home, write
+from minik8s.cluster.state.origin import NO_SERVER
 from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient.config import kubeconfigfile
 from minik8s.util.host import statefile, userfile
@@ -99,13 +101,49 @@ def update(path: Path, content: dict[str, Any], former_name: str = "") -> None:
             document = {}
         except kubeconfigfile.ConfigError as error:
             raise ClusterError(str(error)) from None
-        updated = _with_entries(_without_entries(document, former_name) if former_name else document, content)
+        remaining = _without_entries(document, former_name) if former_name else document
+        updated = _with_entries(_reconnected(remaining, content["clusters"][0]), content)
         if updated == document:
             return
         if updated == content and not path.is_symlink():
             userfile.write(path, _encode(content))
         else:
             _write_yaml(path, updated)
+
+
+def disconnect(home: Home) -> None:
+    """Make the administrator's kubeconfigs of a restored, copied or moved cluster lead nowhere, until :func:`update`.
+
+    The entries stay, because without them kubectl would go on to another file's context. The files are replaced, since
+    those of ``cp -al`` are the original's too.
+    """
+    ours = _own_cluster(home)
+    if not ours:
+        return
+    for path in (home.kubeconfig, home.path / "kubeconfig-remote", home.kubeconfigs / OWN_KUBECONFIG):
+        try:
+            document = kubeconfigfile.read(str(path))
+        except kubeconfigfile.ConfigError:  # a missing or damaged file leads nowhere
+            continue
+        for entry in document.get("clusters") or []:
+            if entry["name"] == ours["name"] or entry["cluster"].get("server") == ours["cluster"]["server"]:
+                entry["cluster"]["server"] = NO_SERVER
+        if path.is_symlink():
+            with _editing():
+                _write_yaml(path, document)
+        else:
+            statefile.write(path, _encode(document))
+
+
+def _reconnected(document: dict[str, Any], ours: dict[str, Any]) -> dict[str, Any]:
+    """Return ``document`` with our server in the entries that :func:`disconnect` changed, except the original's own."""
+    updated = copy.deepcopy(document)
+    for entry in updated.get("clusters") or []:
+        if entry["cluster"].get("server") == NO_SERVER:
+            entry["cluster"]["server"] = ours["cluster"]["server"]
+            if entry["name"].startswith("mk8s-") and entry["name"] != ours["name"]:
+                updated = _without_entries(updated, entry["name"])
+    return updated
 
 
 def _with_entries(document: dict[str, Any], content: dict[str, Any]) -> dict[str, Any]:
@@ -223,7 +261,7 @@ def forget(home: Home) -> None:
     A file that cannot be edited stays as it is, with a warning.
     """
     entry = _own_cluster(home)
-    if not entry:
+    if not entry or entry["cluster"]["server"] == NO_SERVER:  # then the merged entries are its original's
         return
     for file in _user_files():
         is_purged_too = file.resolve().is_relative_to(home.path.resolve())

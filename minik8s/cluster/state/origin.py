@@ -21,6 +21,9 @@ if TYPE_CHECKING:
 LOCATION = "location"
 #: Symlinks from each reserved subnet's number to the directory of its cluster.
 SUBNET_RESERVATIONS = "/run/mk8s-subnets"
+#: The server in the kubeconfigs of a restored, copied or moved cluster, until it has a port of its own. It has the CA
+#: of its original, so a client would trust that one. No name in the domain ``invalid`` resolves (RFC 6761).
+NO_SERVER = "https://run-mk8s-up-first.invalid"
 _SUPERVISOR_MODULES = {b"minik8s.cluster.supervisor", b"minik8s.cluster.machines.supervisor"}
 
 
@@ -114,6 +117,24 @@ def _identity(directory: str | os.PathLike[str]) -> tuple[bytes, int | None] | N
 
 def _read_spec(directory: str | os.PathLike[str]) -> dict[str, Any]:
     return next(filter(None, (_read_json(os.path.join(directory, name)) for name in roots.SPEC_FILES)), {})
+
+
+def api_server(directory: str | os.PathLike[str]) -> dict[str, Any]:
+    """Return the address and CA in the kubeconfig that ``up`` last wrote for its own use; empty if there is none."""
+    entries = _read_json(os.path.join(directory, "kubeconfigs", "mk8s")).get("clusters") or [{}]
+    return dict(entries[0].get("cluster", {}))
+
+
+def running_twin(directory: str | os.PathLike[str]) -> str:
+    """Return the running cluster that has this stopped one's CA and address, and so would answer for it; or "".
+
+    Two restores of one backup are such twins if they are in different ``MK8S_HOME``, and take turns on the same port.
+    """
+    supervisor = _read_json(os.path.join(directory, "run", "supervisor.pid")).get("pid", 0)
+    if supervised_directory(supervisor) or not (server := api_server(directory)):
+        return ""
+    others = (other for other in supervised_directories() if not _is_same(other, directory))
+    return next((other for other in others if api_server(other) == server), "")
 
 
 def supervised_directories() -> list[str]:

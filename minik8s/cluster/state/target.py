@@ -6,6 +6,7 @@ imports little.
 """
 
 import os
+import shlex
 from typing import Any, NamedTuple
 
 from minik8s.cluster import ClusterError
@@ -36,6 +37,10 @@ def resolve(name: str = "", kubeconfig: str = "", context: str = "", *, overridd
     ``overridden`` says that another flag, such as ``--server``, chooses the server.
     """
     target = _locate(name, kubeconfig, has_server_flag=bool(context) or overridden)
+    if target.home and not overridden:
+        require_own_server(target.home)
+    elif not context and not overridden and (home := _owner(target.kubeconfig)):
+        require_own_server(home)
     if context or overridden or not target.home:
         return target._replace(context=context)
     return target._replace(context=_own_context(target, is_named=bool(name)))
@@ -43,7 +48,10 @@ def resolve(name: str = "", kubeconfig: str = "", context: str = "", *, overridd
 
 def kubeconfig_file(name: str = "", kubeconfig: str = "") -> str | None:
     """Return the file of :func:`resolve`, whatever its current context is: for commands that only read or edit it."""
-    return _locate(name, kubeconfig, has_server_flag=False).kubeconfig
+    target = _locate(name, kubeconfig, has_server_flag=False)
+    if target.home and origin.original(target.home):  # the file is still its original's
+        require_own_server(target.home)
+    return target.kubeconfig
 
 
 def _locate(name: str, kubeconfig: str, *, has_server_flag: bool) -> Target:
@@ -87,11 +95,28 @@ def _local(name: str) -> Target | None:
         return Target(home, of_clone)
     if not exists:
         return None
-    if original := origin.original(home):  # its kubeconfig still leads there
-        raise ClusterError(
-            f"cluster {name} is a copy of {original} and is not running; start it: mk8s up --name {name}"
-        )
     return Target(home, kubeconfig)
+
+
+def _owner(kubeconfig: str | None) -> str:
+    """Return the cluster in whose directory this kubeconfig, or else the first of ``$KUBECONFIG``, was written."""
+    folder, name = os.path.split(os.path.abspath(kubeconfig or os.environ.get("KUBECONFIG", "").split(os.pathsep)[0]))
+    return folder if name in ("kubeconfig", "kubeconfig-remote") and roots.has_spec(folder) else ""
+
+
+def require_own_server(home: str) -> None:
+    """Raise ClusterError if a cluster's kubeconfig leads to no server yet, or to that of another cluster."""
+    if original := origin.original(home):
+        problem = f"is a copy of {original} and is not running"
+    elif origin.api_server(home).get("server") == origin.NO_SERVER:
+        problem = "has not run since it was restored, copied or moved"
+    elif twin := origin.running_twin(home):
+        problem = f"is not running, and the cluster in {twin} has its keys and its port"
+    else:
+        return
+    folder, name = os.path.split(home)
+    variable = "" if folder == roots.current() else f"MK8S_HOME={shlex.quote(folder)} "
+    raise ClusterError(f"cluster {name} {problem}; start it: {variable}mk8s up --name {name}")
 
 
 def _own_context(target: Target, *, is_named: bool) -> str:
@@ -107,7 +132,11 @@ def _own_context(target: Target, *, is_named: bool) -> str:
         return ""
     document = kubeconfigfile.read(target.kubeconfig)
     name = os.path.basename(target.home)
-    clusters = [entry["name"] for entry in document.get("clusters") or [] if _is_entry_of(entry, name, own)]
+    clusters = [
+        entry["name"]
+        for entry in document.get("clusters") or []
+        if _is_entry_of(entry, name, own) and not _leads_to_relative(entry["cluster"], target.home)
+    ]
     contexts = [
         entry["name"] for entry in document.get("contexts") or [] if entry["context"].get("cluster") in clusters
     ]
@@ -129,6 +158,18 @@ def _is_entry_of(entry: dict[str, Any], name: str, own_kubeconfig: bytes) -> boo
     return entry["name"] == f"mk8s-{name}" or _has_authority_of(entry["cluster"], own_kubeconfig)
 
 
+def _leads_to_relative(cluster: dict[str, Any], home: str) -> bool:
+    """Return whether a kubeconfig's cluster is the original or a copy of that in ``home``. They share their CA."""
+    if cluster.get("server") == origin.api_server(home).get("server"):
+        return False
+    servers = filter(None, map(origin.api_server, _all_homes()))
+    return any(server.items() <= cluster.items() for server in servers)
+
+
+def _all_homes() -> list[str]:
+    return [os.path.join(root, name) for root in roots.known() for name in roots.names(root)]
+
+
 def _has_authority_of(cluster: dict[str, Any], own_kubeconfig: bytes) -> bool:
     authority = cluster.get("certificate-authority-data")
     return bool(authority) and f'"{authority}"'.encode() in own_kubeconfig
@@ -146,11 +187,10 @@ def _merged_home(user_file: str) -> str:
     clusters = {entry["name"]: entry["cluster"] for entry in document.get("clusters") or []}
     context = contexts.get(document.get("current-context"), {})
     cluster = clusters.get(context.get("cluster"), {})
-    for root in roots.known():
-        for name in roots.names(root):
-            home = os.path.join(root, name)
-            if _has_authority_of(cluster, _read_own_kubeconfig(home)):
-                return home
+    for home in _all_homes():
+        has_authority = _has_authority_of(cluster, _read_own_kubeconfig(home))
+        if has_authority and not origin.original(home) and not _leads_to_relative(cluster, home):
+            return home
     return ""
 
 

@@ -2,13 +2,14 @@
 
 :func:`claim` drops what belongs to the original. Then the cluster gets a subnet and ports, and :func:`update_store`
 writes them and the new path into the stored objects. Between the two, the file ``relocating`` exists, so the next
-``up`` finishes after a crash.
+``up`` finishes after a crash. From the claim until the cluster has its own port, its kubeconfigs lead nowhere.
 """
 
 import contextlib
 import os
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.lifecycle.down import remove_folder, take_down
@@ -71,6 +72,8 @@ def _claim(
         )
     progress.done(f"cluster {home.name} {'is a copy of' if is_copy else 'was moved from'} {former}")
     is_copy = _claim_data(home, progress) or is_copy
+    if is_copy and rewrites_store:  # also if it is refused now
+        kubeconfig.disconnect(home)
     if spec and origin.original(home.path):
         _refuse_second_writers(home, spec, former)
     if is_copy:
@@ -81,6 +84,8 @@ def _claim(
         _detach(home, spec, former, progress, is_copy=is_copy, has_machines=has_machines)
         if rewrites_store:
             inventory.begin_relocation(home, former)
+    if rewrites_store and not is_copy:  # another restore of the same backup may have taken its port
+        kubeconfig.disconnect(home)
     inventory.record_location(home, durable=True)
 
 

@@ -24,7 +24,7 @@ import orjson
 from minik8s.api import storekeys
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError, unsupported
-from minik8s.cluster.certs import keyfiles
+from minik8s.cluster.certs import keyfiles, kubeconfig
 from minik8s.cluster.machines import sharedsettings, storepeers
 from minik8s.cluster.operations.lifecycle import down, restarting, restored
 from minik8s.cluster.operations.podowners import with_pod_owners
@@ -354,6 +354,8 @@ def _stage(file: Path, staged: Home, home: Home, progress: Progress, *, is_reloc
     (staged.path / _STORE).unlink()
     staged.create()
     spec.save(staged)
+    if not spec.config.joined:  # a machine that joined stays a part of the same cluster
+        kubeconfig.disconnect(staged)
     if is_relocated:
         statefile.write(staged.path / origin.LOCATION, os.fsencode(header["location"]) + b"\n")
     for seal in (staged.path / layout.CLUSTER_STORE / layout.SEALS).glob("*"):  # a layer's checksum counts its devices
