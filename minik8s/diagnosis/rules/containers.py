@@ -247,13 +247,13 @@ def changed_by_admission(it: Container) -> Seen:
 
 
 @refinement(RECORDED, "OOMKilled")
-@says("{is_default:if}the kernel killed it: it went over its memory limit of {limit}, the default of the LimitRange")
-@says("the kernel killed it: it went over its memory limit of {limit}")
-@says("the kernel killed it: its pod or node ran out of memory")
+@says("{is_default:if}it was killed: it went over its memory limit of {limit}, the default of the LimitRange")
+@says("it was killed: it went over its memory limit of {limit}")
+@says("it was killed: its pod or node ran out of memory")
 @advises("{limit:if}Raise resources.limits.memory, or make the program use less.")
 @advises("Check resources.limits.memory of the whole pod, if it has one, and the node's free memory.")
 def out_of_memory(it: Container) -> Seen:
-    """The kernel has killed the container for lack of memory."""
+    """The container was killed for lack of memory: by the kernel or, on a node without cgroups, by the kubelet."""
     if it.has_exited and it.is_oom_killed:
         defaults = meta.annotations(it.obj).get("kubernetes.io/limit-ranger", "")
         yield seen(
