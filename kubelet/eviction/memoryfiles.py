@@ -7,6 +7,7 @@ from pathlib import PurePath
 
 from minik8s.apimachinery import meta, v1
 from minik8s.kubelet.container import spec
+from minik8s.kubelet.cri.shim.processes import live_thread
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import mounting
 
@@ -45,5 +46,5 @@ def _shared_memory(pod: v1.Pod, pids: Mapping[str, int]) -> list[str]:
             os.path.normpath("/" + each["mountPath"].lstrip("/")) for each in container.get("volumeMounts") or ()
         )
         if (pid := pids.get(container["name"])) and not any(map(PurePath(_SHM).is_relative_to, targets)):
-            return [f"/proc/{pid}/root{_SHM}"]
+            return [f"/proc/{live_thread(pid)}/root{_SHM}"]
     return []

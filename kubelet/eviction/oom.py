@@ -1,6 +1,7 @@
 """Kills a container that exceeds its memory limit, on a node where no cgroup does that.
 
-Anonymous memory counts, and shared memory that is mapped for writing. A cgroup would reclaim the file cache.
+Anonymous memory counts, as do open memfds and shared memory that is mapped for writing. A cgroup would reclaim
+the file cache.
 The files of a pod's tmpfs count against the limit of the whole pod, since no sample tells who wrote them.
 Usage is sampled, so a short peak goes unnoticed.
 The native runtime lets programs read the limit (:mod:`kubelet.cri.native.limitview`).
@@ -152,7 +153,7 @@ class OomKiller:
 
         def measure() -> tuple[list[dict[int, int]], int]:
             files = self._files(budget)
-            return [usage.charged(self._processes(each), files) for each in budget.containers], sum(files.values())
+            return usage.charged([self._processes(each) for each in budget.containers], files), sum(files.values())
 
         return await asyncio.to_thread(measure)
 

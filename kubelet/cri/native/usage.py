@@ -5,19 +5,28 @@ import os
 import re
 from collections.abc import Collection
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.kubelet.cri.native.cgroups import Cgroups
+from minik8s.kubelet.cri.shim.processes import children, live_thread, mount_namespace
 
 _ENDED = (FileNotFoundError, ProcessLookupError)
-_RESIDENT_SHMEM = re.compile(rb"^RssShmem:\s+(\d+)", re.MULTILINE)
-#: In ``smaps``, the device and the proportional size of a mapping that is shared and writable.
-_WRITABLE_SHARE = re.compile(rb"^\S+ rw.s \S+ (\S+) .*\n(?:[A-Z].*\n)*?Pss:\s+(\d+)", re.MULTILINE)
+# In ``status``
+_ANONYMOUS = re.compile(rb"^RssAnon:\s+(\d+)", re.MULTILINE)
+_ANONYMOUS_OR_SHARED = re.compile(rb"^Rss(?:Anon|Shmem):\s+(\d+)", re.MULTILINE)
+_NAMESPACE_PIDS = re.compile(rb"^NSpid:(.*)", re.MULTILINE)
+#: In ``smaps``, the device, the inode and the proportional size of a mapping that is shared and writable.
+_WRITABLE_SHARE = re.compile(rb"^\S+ rw.s \S+ (\w+):(\w+) (\d+).*\n(?:[A-Z].*\n)*?Pss:\s+(\d+)", re.MULTILINE)
 # Indexes into the result of _stat
 _PPID = 1
 _OWN_TIMES = slice(11, 13)  # utime and stime
 _REAPED_TIMES = slice(13, 15)  # cutime and cstime: those of the children that it has waited for
+_START_TIME = 19
+
+#: A device and an inode.
+type _File = tuple[int, int]
 
 
 class Usage(NamedTuple):
@@ -46,7 +55,7 @@ def measure(cgroups: Cgroups, path: str, pid: int) -> Usage | None:
 def root_filesystem(pid: int) -> tuple[int, int] | None:
     """Return the bytes and inodes in use on the upper file system of a container's root, or None if it is exiting."""
     try:
-        status = os.statvfs(f"/proc/{pid}/root")
+        status = os.statvfs(f"/proc/{live_thread(pid)}/root")
     except (*_ENDED, PermissionError):
         return None
     return (status.f_blocks - status.f_bfree) * status.f_frsize, status.f_files - status.f_ffree
@@ -94,19 +103,19 @@ def _fields(path: Path) -> dict[str, int]:
 
 
 def _process_usage(pid: int) -> Usage:
-    """Sum the usage of all descendants of the container's monitor, which adopts orphans.
+    """Sum the usage of all descendants of the container's monitor, and of its orphans in a shared PID namespace.
 
     File pages do not count, because they cannot be attributed without a cgroup.
     """
     monitor = _stat(pid)[_PPID]
     ticks = sum(_stat(monitor)[_REAPED_TIMES])
-    pids = _with_descendants(_children(monitor))
+    pids = _with_descendants([*children(monitor), *_with_mounts_of(pid, _adopted(pid))])
     for each in pids:
         with suppress(*_ENDED):
             stat = _stat(each)
             ticks += sum(stat[_OWN_TIMES]) + sum(stat[_REAPED_TIMES])
-    anonymous = _resident_anonymous(pids)
-    used = sum(charged(pids).values()) if len(pids) > 1 or _resident_shmem(pids) else anonymous
+    anonymous = _resident(pids, _ANONYMOUS)
+    used = sum(charged([pids])[0].values()) if len(pids) > 1 or upper_bound(pids) > anonymous else anonymous
     return Usage(ticks * 1_000_000_000 // os.sysconf("SC_CLK_TCK"), used, used, min(used, anonymous), len(pids))
 
 
@@ -121,64 +130,113 @@ def memory(pid: int) -> int:
 def processes(pid: int) -> list[int]:
     """Return the processes of the container whose main process is ``pid``, in any runtime; none if it has exited.
 
-    Its parent also has its execs and orphans. containerd's has the pod's other containers too, in other namespaces.
+    Its parent also has its execs and orphans, unless the first process of a shared PID namespace adopts those.
+    Both may have the processes of the pod's other containers too, which are in other mount namespaces.
     """
     try:
-        others = [child for child in _children(_stat(pid)[_PPID]) if child != pid]
+        others = [child for child in children(_stat(pid)[_PPID]) if child != pid]
+        return _with_descendants([pid, *_with_mounts_of(pid, [*others, *_adopted(pid)])])
     except _ENDED:
         return []
-    return _with_descendants([pid, *(other for other in others if _have_same_mounts(pid, other))])
 
 
-def _have_same_mounts(first: int, second: int) -> bool:
-    try:
-        return os.path.samefile(f"/proc/{first}/ns/mnt", f"/proc/{second}/ns/mnt")
-    except (*_ENDED, PermissionError):
-        return False
+def _adopted(pid: int) -> list[int]:
+    """Return the children of the first process in the PID namespace of ``pid``, if a pod's containers share that."""
+    numbers = _pids_by_namespace(pid)
+    if len(numbers) < 2 or numbers[-1] == 1:
+        return []
+    first = _first_in_namespace(pid, _stat(pid)[_START_TIME])
+    return children(first) if first else []
+
+
+@lru_cache(1024)
+def _first_in_namespace(pid: int, _start_time: int) -> int:
+    """Return the first process in the PID namespace of ``pid``, which outlives it; 0 if it cannot be examined."""
+    for other in map(int, filter(str.isdecimal, os.listdir("/proc"))):
+        with suppress(*_ENDED, PermissionError):
+            is_first = _pids_by_namespace(other)[-1:] == [1]
+            if is_first and os.path.samefile(f"/proc/{live_thread(pid)}/ns/pid", f"/proc/{other}/ns/pid"):
+                return other
+    return 0
+
+
+def _pids_by_namespace(pid: int) -> list[int]:
+    """Return a process's pid in each of its PID namespaces, from ours inwards."""
+    found = _NAMESPACE_PIDS.search(Path(f"/proc/{pid}/status").read_bytes())
+    return list(map(int, found[1].split())) if found else []
+
+
+def _with_mounts_of(pid: int, others: list[int]) -> list[int]:
+    namespace = mount_namespace(pid) if others else 0
+    return [other for other in others if namespace and mount_namespace(other) == namespace]
 
 
 def _with_descendants(roots: list[int]) -> list[int]:
-    pids = list(roots)
+    pids = list(dict.fromkeys(roots))
     for pid in pids:  # it grows by the children of each
-        with suppress(*_ENDED):
-            pids += _children(pid)
+        pids += children(pid)
     return list(dict.fromkeys(pids))
 
 
 def upper_bound(pids: list[int]) -> int:
     """Return the bytes of these processes' anonymous and shared memory. A page that they share counts for each."""
-    return _resident_anonymous(pids) + _resident_shmem(pids)
+    return _resident(pids, _ANONYMOUS_OR_SHARED) + sum(sum(_memfds(pid).values()) for pid in pids)
 
 
-def _resident_shmem(pids: list[int]) -> int:
+def _resident(pids: list[int], fields: re.Pattern[bytes]) -> int:
     kilobytes = 0
     for pid in pids:
         with suppress(*_ENDED):
-            kilobytes += sum(map(int, _RESIDENT_SHMEM.findall(Path(f"/proc/{pid}/status").read_bytes())))
+            kilobytes += sum(map(int, fields.findall(Path(f"/proc/{live_thread(pid)}/status").read_bytes())))
     return kilobytes * 1024
 
 
-def _resident_anonymous(pids: list[int]) -> int:
-    pages = 0
-    for pid in pids:
-        with suppress(*_ENDED):
-            resident, file_backed = Path(f"/proc/{pid}/statm").read_bytes().split()[1:3]
-            pages += int(resident) - int(file_backed)
-    return pages * os.sysconf("SC_PAGE_SIZE")
+def _memfds(pid: int) -> dict[_File, int]:
+    """Return the bytes in each memfd that a process has open. Huge pages do not count as memory."""
+    sizes = {}
+    folder = f"/proc/{live_thread(pid)}/fd"
+    with suppress(*_ENDED, PermissionError):
+        for name in os.listdir(folder):
+            with suppress(*_ENDED):
+                if os.readlink(f"{folder}/{name}").startswith("/memfd:"):
+                    info = os.stat(f"{folder}/{name}")
+                    if info.st_blksize == os.sysconf("SC_PAGE_SIZE"):
+                        sizes[info.st_dev, info.st_ino] = info.st_blocks * 512
+    return sizes
 
 
-def charged(pids: list[int], counted: Collection[int] = ()) -> dict[int, int]:
-    """Return the bytes of each process's anonymous and shared memory that a cgroup would charge, and could not reclaim.
+def charged(containers: list[list[int]], counted: Collection[int] = ()) -> list[dict[int, int]]:
+    """Return, for the processes of each container, the bytes that a cgroup would charge and could not reclaim.
 
     A page is divided among the processes that map it. The kernel walks the page tables for this, so it is slow.
-    The files on the devices ``counted`` are left out.
+    An open memfd counts whole, mapped or not, for the first process that has it. A process counts for the first
+    container that has it. The files on the devices ``counted`` are left out.
     """
+    owners: dict[int, int] = {}  # pid -> the index of its container
+    for index, pids in enumerate(containers):
+        for pid in pids:
+            owners.setdefault(pid, index)
+    memfds: dict[_File, tuple[int, int]] = {}  # -> its first process, and its size
+    for pid in owners:
+        for file, size in _memfds(pid).items():
+            memfds.setdefault(file, (pid, size))
+
+    sizes = [
+        _shares([pid for pid in pids if owners[pid] == index], counted, memfds) for index, pids in enumerate(containers)
+    ]
+    for pid, size in memfds.values():
+        sizes[owners[pid]][pid] = sizes[owners[pid]].get(pid, 0) + size
+    return sizes
+
+
+def _shares(pids: list[int], devices: Collection[int], files: Collection[_File]) -> dict[int, int]:
+    """Return the bytes of each process's anonymous and shared memory, without these ``files`` and ``devices``."""
     sizes = {}
     untraceable = []
     for pid in pids:
         with suppress(*_ENDED):
-            if (share := _share(pid, counted)) is None:
-                untraceable.append((_resident_anonymous([pid]), pid))
+            if (share := _share(live_thread(pid), devices, files)) is None:
+                untraceable.append((_resident([pid], _ANONYMOUS), pid))
             else:
                 sizes[pid] = share
     if untraceable:  # the largest may have all the pages of the others
@@ -187,7 +245,7 @@ def charged(pids: list[int], counted: Collection[int] = ()) -> dict[int, int]:
     return sizes
 
 
-def _share(pid: int, counted: Collection[int]) -> int | None:
+def _share(pid: int, devices: Collection[int], files: Collection[_File]) -> int | None:
     """Return a process's share of anonymous and shared memory, without what it has given back with ``MADV_FREE``.
 
     Return None if the kernel does not tell: the process may not be traced, or Linux is older than 5.3.
@@ -199,11 +257,11 @@ def _share(pid: int, counted: Collection[int]) -> int | None:
     kilobytes = {name: int(value) for name, value, _unit in map(str.split, lines)}
     if "Pss_Anon:" not in kilobytes:
         return None
-    shmem = kilobytes["Pss_Shmem:"] and min(kilobytes["Pss_Shmem:"], _writable_share(pid, counted))
+    shmem = kilobytes["Pss_Shmem:"] and min(kilobytes["Pss_Shmem:"], _writable_share(pid, devices, files))
     return (max(0, kilobytes["Pss_Anon:"] - kilobytes["LazyFree:"]) + shmem) * 1024
 
 
-def _writable_share(pid: int, counted: Collection[int]) -> int:
+def _writable_share(pid: int, devices: Collection[int], files: Collection[_File]) -> int:
     """Return the kilobytes of a process's share in the shared mappings that it can write to.
 
     A cgroup charges a page to its first writer, and so not to a process that only reads or runs a file of a tmpfs.
@@ -212,19 +270,15 @@ def _writable_share(pid: int, counted: Collection[int]) -> int:
         mappings = _WRITABLE_SHARE.findall(Path(f"/proc/{pid}/smaps").read_bytes())
     except PermissionError:  # it has just changed its user
         return 0
-    left_out = {b"%02x:%02x" % (os.major(device), os.minor(device)) for device in counted}
-    return sum(int(size) for device, size in mappings if device not in left_out)
+    kilobytes = 0
+    for major, minor, inode, size in mappings:
+        device = os.makedev(int(major, 16), int(minor, 16))
+        if device not in devices and (device, int(inode)) not in files:
+            kilobytes += int(size)
+    return kilobytes
 
 
 def _stat(pid: int) -> list[int]:
     """Return the fields of ``/proc/PID/stat`` that follow the command name. The first, the state, is replaced by 0."""
     text = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2]
     return [0, *map(int, text.split()[1:])]
-
-
-def _children(pid: int) -> list[int]:
-    children: list[int] = []
-    for task in Path(f"/proc/{pid}/task").iterdir():
-        with suppress(*_ENDED):  # a thread
-            children += map(int, (task / "children").read_bytes().split())
-    return children

@@ -80,6 +80,7 @@ class Monitor:
         self.is_root = True
         self.exec_error = ""
         self.pid = 0
+        self.mount_namespace = -1  # held where only that tells the container's processes from the pod's others
         self.started_at = 0
         self.stdin = -1
         self.master = -1
@@ -183,6 +184,7 @@ class Monitor:
             self._record_exit(launch.EXIT_LAUNCH_FAILED, error)
             self._broadcast({"event": "failed", "error": error})
             return False
+        self._hold_mount_namespace()  # not earlier: until its exec, the process cannot be examined
         self.started_at = time.time_ns()
         started = f"{self.pid} {processes.start_time(self.pid)} {self.started_at}\n"
         write_durably(self.directory, "started", started.encode())
@@ -226,6 +228,19 @@ class Monitor:
                 self._record_user(report.user)
             if report.note:
                 self._note(report.note)
+
+    def _adopters(self) -> list[int]:
+        """Return the processes that may get the container's orphans in our place, because it shares their PIDs."""
+        spec = self.spec
+        return [pid for pid in (spec["sandbox"] if "pid" in spec["join"] else 0, spec["target"]) if pid]
+
+    def _hold_mount_namespace(self) -> None:
+        if self.spec["mode"] == "plain" or self.spec["cgroups"] or not self._adopters():
+            return
+        try:
+            self.mount_namespace = posix.open(f"/proc/{self.pid}/ns/mnt", posix.O_RDONLY | posix.O_CLOEXEC)
+        except OSError:  # it has exited already
+            pass
 
     def _record_user(self, user: str) -> None:
         """Write the file ``user``, unless it exists. It is only displayed, so it is neither reserved nor synced."""
@@ -419,6 +434,9 @@ class Monitor:
         """
         if self.spec["cgroups"] or not self.spec["new_pid"]:
             processes.kill_all(self.spec["cgroups"])
+        if self.mount_namespace >= 0:
+            processes.kill_adopted(self._adopters(), self.mount_namespace)
+            posix.close(self.mount_namespace)
 
     def _finish(self) -> None:
         assert self.exit is not None

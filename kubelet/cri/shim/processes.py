@@ -106,6 +106,47 @@ def kill_all(cgroups: list[str]) -> None:
     kill_listed(members, 1.0 if cgroups else 0.03)  # our children are listed until we reap them
 
 
+def live_thread(pid: int) -> int:
+    """Return the id under which ``/proc`` shows a process's memory, files and namespaces.
+
+    That is its pid, unless its first thread has exited while others go on, as after ``pthread_exit``.
+    """
+    if start_time(pid):
+        return pid
+    return next((thread for thread in _threads(pid) if start_time(thread)), pid)
+
+
+def _threads(pid: int) -> list[int]:
+    try:
+        return [int(name) for name in posix.listdir(f"/proc/{pid}/task")]
+    except OSError:  # it has exited
+        return []
+
+
+def children(pid: int) -> list[int]:
+    """Return the children of all of a process's threads; none if it has exited."""
+    listings = (line for thread in _threads(pid) for line in lines(f"/proc/{pid}/task/{thread}/children"))
+    return [int(word) for line in listings for word in line.split()]
+
+
+def mount_namespace(pid: int) -> int:
+    """Return the inode of a process's mount namespace; 0 if it has exited, or is another user's."""
+    try:
+        return posix.stat(f"/proc/{live_thread(pid)}/ns/mnt").st_ino
+    except OSError:
+        return 0
+
+
+def kill_adopted(adopters: list[int], namespace: int) -> None:
+    """Kill the children of ``adopters`` that are in the mount namespace which the descriptor ``namespace`` holds.
+
+    A subreaper gets only the orphans of its own PID namespace. In one that containers share, they go to its first
+    process, as do the children of each that is killed here.
+    """
+    inode = posix.fstat(namespace).st_ino
+    kill_listed(lambda: {pid for each in adopters for pid in children(each) if mount_namespace(pid) == inode}, 1.0)
+
+
 def reap_all() -> None:
     """Reap all children after a failed launch; they leave the cgroup only when reaped."""
     while True:

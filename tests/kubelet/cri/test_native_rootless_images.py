@@ -23,6 +23,7 @@ for module, names in ((os, "pidfd_open memfd_create MFD_CLOEXEC"), (signal, "pid
 import orjson
 from minik8s.kubelet.cri import connect
 from minik8s.kubelet.criapi import *
+from minik8s.kubelet.cri.native import usage
 from minik8s.kubelet.cri.native.purge import purge
 from minik8s.kubelet.cri.shim.processes import start_time
 from minik8s.images import requests
@@ -69,6 +70,10 @@ async def main():
             output, errors, _ = await runtime.exec_sync(container, ["sh", "-c", case["exec"]], 60)
             said[name]["exec"] = (output + errors).decode().split()
         pids.append(runtime._node.records.containers[container].pid)
+        if case.get("stop"):
+            members = usage.processes(pids[-1])
+            await runtime.stop_container(container, 0)
+            said[name] |= {"processes": len(members), "survivors": [pid for pid in members if start_time(pid)]}
     await runtime.close()
     said["left"] = purge(root) + [pid for pid in pids if start_time(pid)]
     print(orjson.dumps(said).decode())
@@ -212,12 +217,14 @@ def test_without_subordinate_ids_a_container_has_any_one_user(home):
         "sys": {"command": SYS},
         "main": in_one_pod(1000, "echo serving; exec sleep 601"),
         "sidecar": in_one_pod(1000, f"{inspect}; echo serving; exec sleep 600") | {"exec": inspect},
+        "daemon": in_one_pod(1000, "(sleep 602 &); echo serving; exec sleep 600") | {"stop": True},
         "stranger": in_one_pod(1001, f"id -u; {inspect}"),
         "mounter": in_one_pod(0, "id -g; busybox mount -t tmpfs tmpfs /tmp && echo mounted", "SYS_ADMIN", group=None),
     }
     said = run(home, cases, subordinate_ids=False)
     assert said["sidecar"]["log"] == ["app", "serving"]
     assert said["sidecar"]["exec"] == ["app"]
+    assert (said["daemon"]["processes"], said["daemon"]["survivors"]) == (2, []), "the pause process adopts one"
     assert said["stranger"]["log"][0] == "1001"
     assert "app" not in said["stranger"]["log"]
     assert said["mounter"]["log"] == ["0", "mounted"]

@@ -115,6 +115,33 @@ async def test_shared_memory_counts_and_only_once(node, processes):
     assert await processes.killed() == ["hungry"]
 
 
+@pytest.mark.parametrize("kind", ["memfd", "thread"])
+async def test_a_memfd_counts_once_and_a_process_counts_without_its_first_thread(node, processes, kind):
+    memfd = (
+        "import ctypes; fd = ctypes.CDLL(None).memfd_create(b'm', 0)\n"
+        "for _ in range({}): os.write(fd, b'x' * (1 << 20))\n"
+    )
+    thread = (
+        "import ctypes, threading, time\n"
+        "def hold():\n"
+        "    data = b'x' * (96 << 20)\n"
+        "    while ') Z' not in open('/proc/self/stat').read(): time.sleep(0.01)\n"
+        "    print(os.getpid(), flush=True); sys.stdin.read(); os._exit(0)\n"
+        "threading.Thread(target=hold).start(); ctypes.CDLL(None).pthread_exit(None)"
+    )
+    programs = {
+        "mapper": memfd.format(48)
+        + "m = mmap.mmap(fd, 0); m.find(b'y')\nif not os.fork(): sys.stdin.read(); os._exit(0)",
+        "hungry": memfd.format(96) if kind == "memfd" else thread,
+    }
+    await node.start()
+    await node.create("pod", *(limited(name, "80Mi") for name in programs), restartPolicy="Never")
+    await node.running("pod")
+    for name, code in programs.items():
+        await processes.run(name, code)
+    assert await processes.killed() == ["hungry"]
+
+
 #: Gives the process a /dev/shm of its own, as a pod has.
 OWN_SHM = "os.unshare(os.CLONE_NEWNS); assert not os.system('mount --make-rprivate / && mount -t tmpfs shm /dev/shm')\n"
 
