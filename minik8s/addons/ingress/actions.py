@@ -9,6 +9,8 @@ from minik8s.addons.ingress.backends import Backend
 Lines = list[bytes]
 #: Starts a check of the request's credentials, and returns whether they will prove valid.
 Authentication = Callable[[], Future[bool]]
+#: Counts a request against its limits. Returns what to call when the request has ended, or None if it exceeds them.
+type Admission = Callable[[], Callable[[], None] | None]
 
 
 class HeaderChanges(NamedTuple):
@@ -16,11 +18,15 @@ class HeaderChanges(NamedTuple):
 
     ``gone`` holds the lower-case names of the headers to remove, including those being replaced. ``replaced`` and
     ``added`` are the complete header lines to append afterwards.
+
+    A change to responses may be limited to some ``statuses``, or with ``only_proxied`` to those of a backend.
     """
 
     replaced: tuple[bytes, ...] = ()
     added: tuple[bytes, ...] = ()
     gone: frozenset[bytes] = frozenset()
+    statuses: frozenset[int] | None = None
+    only_proxied: bool = False
 
 
 def changed(lines: Lines, changes: Iterable[HeaderChanges]) -> Lines:
@@ -30,6 +36,12 @@ def changed(lines: Lines, changes: Iterable[HeaderChanges]) -> Lines:
         lines += change.replaced
         lines += change.added
     return lines
+
+
+def changed_response(lines: Lines, changes: Iterable[HeaderChanges], status: int, *, proxied: bool) -> Lines:
+    """Return a response's header lines with the changes that apply to it. ``proxied`` means that a backend sent it."""
+    for_status = (change for change in changes if change.statuses is None or status in change.statuses)
+    return changed(lines, (change for change in for_status if proxied or not change.only_proxied))
 
 
 class DirectResponse(NamedTuple):
@@ -45,6 +57,8 @@ class DirectResponse(NamedTuple):
 
 
 TOO_LARGE = DirectResponse(413, "the request's body is larger than proxy-body-size allows")
+#: The status is ingress-nginx's default.
+LIMITED = DirectResponse(503, "this client exceeds the Ingress's limit of requests or connections")
 
 
 class Timeouts(NamedTuple):
@@ -62,12 +76,14 @@ class Proxying(NamedTuple):
     - ``timeouts``: if set, these replace the proxy's own.
     - ``tls``: connect with TLS. As in ingress-nginx, the backend's certificate is not verified.
     - ``authentication``: must succeed first; otherwise the route's ``refusal`` is sent.
+    - ``admission``: comes before that, and also before a ``refusal``. If it fails, :data:`LIMITED` is sent.
     """
 
     max_body: int = 0
     timeouts: Timeouts | None = None
     tls: bool = False
     authentication: Authentication | None = None
+    admission: Admission | None = None
 
 
 DEFAULT_PROXYING = Proxying()

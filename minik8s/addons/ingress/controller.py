@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterable, Iterator
 
 from minik8s.addons.ingress import certificates, routes
 from minik8s.addons.ingress.actions import RouteAction
-from minik8s.addons.ingress.annotations import settings, table
+from minik8s.addons.ingress.annotations import services, settings, table
 from minik8s.addons.ingress.annotations.rule import IngressRule, Site
 from minik8s.addons.ingress.annotations.table import Served
-from minik8s.addons.ingress.annotations.unsupported import NGINX, TRAEFIK
+from minik8s.addons.ingress.annotations.unsupported import NGINX
 from minik8s.addons.ingress.authsecrets import AuthSecrets
 from minik8s.addons.ingress.backends import SERVICE_LABEL, Address, Backend, Backends
 from minik8s.addons.ingress.externalnames import ExternalNames
@@ -109,7 +109,7 @@ class IngressController:
         self.ingresses.on(delete=lambda ingress: self._forget(meta.key(ingress)))
         self.classes.on_any(lambda _: self._rebuild_soon(self.ingresses.keys()))
         self.secrets.on_any(lambda secret: self._rebuild_users("secret", secret))
-        self.services.on(self._on_service, self._on_service, self._on_service)
+        self.services.on(self._on_service, self._on_service_update, self._on_service)
         self.services.on_any(lambda obj: self._service_changed(meta.key(obj)))
         self.slices.on_any(lambda obj: self._service_changed(_service_of(obj)))
 
@@ -150,9 +150,13 @@ class IngressController:
             for ingress in self.ingresses.by_index("service", service):
                 self.loop.queue.add(meta.key(ingress))
 
-    def _on_service(self, *versions: Object) -> None:
-        if any(_traefik_annotations(service) for service in versions):
-            self._rebuild_users("service", versions[0])
+    def _on_service(self, service: Object) -> None:
+        users = self.ingresses.by_index("service", meta.key(service))
+        self._rebuild_soon(meta.key(ingress) for ingress in users if _reads_services(ingress))
+
+    def _on_service_update(self, old: Object, new: Object) -> None:
+        if services.traits(old) != services.traits(new):
+            self._on_service(new)
 
     def _on_ingress(self, ingress: Object) -> None:
         self._rebuild_soon([meta.key(ingress)])
@@ -270,15 +274,12 @@ class IngressController:
         return bool((ingress_class.get("spec") or {}).get("controller") == self._controller)
 
     def _read(self, ingress: Object) -> Served:
-        """Parse the annotations of an Ingress of ours, and those that Traefik would read on its Services."""
+        """Parse the annotations of an Ingress of ours, with what its class's controller would read from its Services."""
         stand_in = class_of(ingress) if self.classes.get(class_of(ingress)) is None else ""
         parsed = settings.read(ingress, stand_in=stand_in)
-        if stand_in == "traefik":
-            for key in sorted(_services(ingress)):
-                annotations = _traefik_annotations(self.services.get(key))
-                parsed.add_unsupported(
-                    annotations, sorted(annotations), stand_in, f" on Service {meta.split_key(key)[1]}"
-                )
+        if _reads_services(ingress):
+            for service in filter(None, map(self.services.get, sorted(_services(ingress)))):
+                services.apply(parsed, stand_in, service)
         return Served(ingress, parsed, stand_in)
 
     def _add_passwords(self, served: Served) -> None:
@@ -392,9 +393,9 @@ def _annotation_problems(parsed: settings.Settings) -> Iterator[Problem]:
             yield reason, f"{names}: these are ignored too"
 
 
-def _traefik_annotations(service: Object | None) -> dict[str, str]:
-    annotations = (service["metadata"].get("annotations") or {}) if service else {}
-    return {name: value for name, value in annotations.items() if name.startswith(TRAEFIK)}
+def _reads_services(ingress: Object) -> bool:
+    """Return whether an Ingress's settings may depend on its Services."""
+    return class_of(ingress) == "traefik" or NGINX + "service-upstream" in meta.annotations(ingress)
 
 
 def _routing_fields(ingress: Object) -> tuple[object, ...]:

@@ -3,10 +3,18 @@
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any
 
 from minik8s.addons.ingress import heads
-from minik8s.addons.ingress.actions import DirectResponse, RouteAction, changed
+from minik8s.addons.ingress.actions import (
+    LIMITED,
+    DirectResponse,
+    HeaderChanges,
+    RouteAction,
+    changed,
+    changed_response,
+)
 from minik8s.addons.ingress.backends import Backend
 from minik8s.addons.ingress.exchange import BackendConnection, BackendPool, Exchange
 from minik8s.addons.ingress.frontproxy import TrustedProxies
@@ -106,6 +114,8 @@ class ClientProtocol(asyncio.Protocol):
         self._responding: Exchange | None = None
         self._queue: deque[Exchange] = deque()
         self._advancing = False
+        #: Tells the route's limits that the request being answered, or its tunnel, has ended.
+        self._leave_limits: Callable[[], None] | None = None
 
         self._tunnel: BackendConnection | None = None
 
@@ -179,6 +189,7 @@ class ClientProtocol(asyncio.Protocol):
         self.closed = True
         self._state.connections.discard(self)
         self._queue.clear()
+        self._end_admission()
         if self._tunnel is not None:
             self._tunnel.close()
         if self._responding is not None:
@@ -252,7 +263,9 @@ class ClientProtocol(asyncio.Protocol):
         client_lines = head.passed()
         proxy_lines = [b"Host: " + host]
         if action is not None:
-            client_lines = changed(client_lines, action.request)
+            if action.request:  # which also apply to what a trusted proxy claims
+                client_lines = changed([*forwarded, *client_lines], action.request)
+                forwarded = []
             proxy_lines[0] = b"Host: " + action.host
             url = action.url
         length = int(head.length) if head.length else 0
@@ -310,13 +323,24 @@ class ClientProtocol(asyncio.Protocol):
                 asyncio.get_running_loop().call_soon(self._parse_buffered)
             if self._responding.request_complete:
                 self.deadline = 0.0  # from here on the backend's timeout applies
+            if (admission := self._responding.proxying.admission) is not None:
+                self._leave_limits = admission()
+                if self._leave_limits is None:
+                    self._responding.backend = None
+                    self._responding.refusal = LIMITED
             self._responding.begin()
         self._advancing = False
+
+    def _end_admission(self) -> None:
+        if self._leave_limits is not None:
+            self._leave_limits()
+            self._leave_limits = None
 
     def finish_exchange(self) -> None:
         """Mark the current request as answered, then start the next pipelined request or close the connection."""
         exchange = self._responding
         self._responding = None
+        self._end_admission()
         if exchange is None or self.closed:
             return
         if self._holds:
@@ -329,10 +353,11 @@ class ClientProtocol(asyncio.Protocol):
             if self._queue:
                 self._advance()
 
-    def refuse(self, refusal: DirectResponse, *, close: bool, body: bool) -> None:
-        """Write a response of the proxy's own. ``body`` is False for a HEAD request."""
+    def refuse(self, refusal: DirectResponse, changes: tuple[HeaderChanges, ...], *, close: bool, body: bool) -> None:
+        """Write a response of the proxy's own, with ``changes`` to its headers. ``body`` is False for a HEAD request."""
         status, text, location, headers = refusal
-        self.write(heads.plain(status, text, location=location, close=close, body=body, headers=headers))
+        change = partial(changed_response, changes=changes, status=status, proxied=False)
+        self.write(heads.plain(status, text, location=location, close=close, body=body, headers=headers, change=change))
 
     def write(self, data: bytes) -> None:
         if not self.closed:

@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol
 
-from minik8s.addons.ingress.actions import DEFAULT_PROXYING, TOO_LARGE, DirectResponse, HeaderChanges, changed
+from minik8s.addons.ingress.actions import DEFAULT_PROXYING, TOO_LARGE, DirectResponse, HeaderChanges
 from minik8s.addons.ingress.backends import Address, Backend
 
 #: Maximum attempts to send a request.
@@ -68,8 +68,8 @@ class ClientConnection(Protocol):
     def release(self, reason: str) -> None:
         """Withdraw one reason to pause reading."""
 
-    def refuse(self, refusal: DirectResponse, *, close: bool, body: bool) -> None:
-        """Write a response of the proxy's own. ``body`` is False for a HEAD request."""
+    def refuse(self, refusal: DirectResponse, changes: tuple[HeaderChanges, ...], *, close: bool, body: bool) -> None:
+        """Write a response of the proxy's own, with ``changes`` to its headers. ``body`` is False for a HEAD request."""
 
     def finish_exchange(self) -> None:
         """Finish the current exchange, whose response has been written."""
@@ -325,9 +325,7 @@ class Exchange:
         self._mark_ended()
         self.response_started = True
         self.close_after = self.close_after or not self.request_complete
-        if self.response:
-            refusal = refusal._replace(headers=tuple(changed(list(refusal.headers), self.response)))
-        self.client.refuse(refusal, close=self.close_after, body=self.method != b"HEAD")
+        self.client.refuse(refusal, self.response, close=self.close_after, body=self.method != b"HEAD")
         self.client.finish_exchange()
 
     def finished(self) -> None:

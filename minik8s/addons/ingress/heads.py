@@ -5,7 +5,7 @@ those from the peer are dropped.
 """
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from functools import lru_cache
 from http import HTTPStatus
@@ -293,20 +293,25 @@ def plain(
     close: bool = False,
     body: bool = True,
     headers: Iterable[bytes] = (),
+    change: Callable[[list[bytes]], list[bytes]] = list,
 ) -> bytes:
     """Build a complete plain-text response from the proxy itself.
 
-    ``text`` must not contain client input. ``body`` is False for a HEAD request.
+    ``text`` must not contain client input. ``body`` is False for a HEAD request. ``change`` edits the header lines,
+    apart from the framing.
     """
     phrase = HTTPStatus(status).phrase
     content = f"{status} {phrase}: {text}\n".encode()
-    lines = [b"content-type: text/plain; charset=utf-8", b"content-length: %d" % len(content)]
+    lines = [b"content-type: text/plain; charset=utf-8"]
+    framing = [b"content-length: %d" % len(content)]
     if status == HTTPStatus.NO_CONTENT:
         lines = []
+        framing = []
         content = b""
     if location:
         lines.append(b"location: " + location)
     lines += headers
     add_defaults(lines)
-    closing = [b"connection: close"] if close else []
-    return join(f"HTTP/1.1 {status} {phrase}".encode(), lines, closing) + (content if body else b"")
+    if close:
+        framing.append(b"connection: close")
+    return join(f"HTTP/1.1 {status} {phrase}".encode(), change(lines), framing) + (content if body else b"")

@@ -6,7 +6,7 @@ from functools import cache
 from typing import Any, Protocol
 
 from minik8s.addons.ingress import heads
-from minik8s.addons.ingress.actions import Timeouts, changed
+from minik8s.addons.ingress.actions import Timeouts, changed_response
 from minik8s.addons.ingress.backends import Address
 from minik8s.addons.ingress.exchange import LAST_CHUNK, ClientConnection, Exchange
 from minik8s.net import relay
@@ -210,7 +210,7 @@ class BackendProtocol(asyncio.Protocol):
         lines = head.passed()
         heads.add_defaults(lines)
         if exchange.response:
-            lines = changed(lines, exchange.response)
+            lines = changed_response(lines, exchange.response, status, proxied=True)
         self._output.append(heads.join(first_line, lines, framing))
         self._head_sent = True
         exchange.response_started = True

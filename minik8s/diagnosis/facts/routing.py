@@ -12,6 +12,8 @@ CONTROLLERS = ("minik8s.io/ingress", "minik8s.io/gateway")
 #: The classes that the built-in controller serves while no IngressClass has their name.
 STAND_INS = ("nginx", "traefik")
 NGINX = "nginx.ingress.kubernetes.io/"
+#: The path types that each class's controller matches by characters, and not by segments.
+_STRING_PREFIXES = {"nginx": ("ImplementationSpecific",), "traefik": ("ImplementationSpecific", "Prefix")}
 _TYPES = {"Exact": "Exact", "RegularExpression": "RegularExpression"}
 
 
@@ -27,6 +29,7 @@ class Route(NamedTuple):
 
     ``type`` is Exact, Prefix, RegularExpression or Default. ``field`` is where the rule is. ``rewritten`` says that
     the backend gets another path, and ``conditional`` that a request needs certain headers or another method too.
+    With ``by_characters``, the Prefix ``/foo`` also matches ``/foobar``.
     """
 
     owner: Object
@@ -37,6 +40,7 @@ class Route(NamedTuple):
     field: str
     rewritten: bool = False
     conditional: bool = False
+    by_characters: bool = False
 
     def __hash__(self) -> int:
         return hash((self.field, self.host, self.path))
@@ -57,6 +61,8 @@ class Route(NamedTuple):
                 return patterns.matcher(pattern)(path)
             except patterns.PatternError:
                 return False
+        if self.by_characters and self.type == "Prefix":
+            return path.startswith(self.path)
         return path == self.path if self.type == "Exact" else f"{path}/".startswith(f"{self.path.rstrip('/')}/")
 
 
@@ -83,7 +89,9 @@ def _of_ingress(ingress: Object) -> Iterator[Route]:
             kind = _TYPES.get(entry.get("pathType"), "RegularExpression" if is_regex else "Prefix")
             backends = _ingress_backend(ingress, entry["backend"])
             field = f"spec.rules[{number}].http.paths[{index}]"
-            yield Route(ingress, rule.get("host", ""), entry.get("path") or "/", kind, backends, field, rewritten)
+            by_characters = entry.get("pathType") in _STRING_PREFIXES.get(class_name(ingress), ())
+            path = entry.get("path") or "/"
+            yield Route(ingress, rule.get("host", ""), path, kind, backends, field, rewritten, False, by_characters)
     if default := ingress["spec"].get("defaultBackend"):
         yield Route(ingress, "", "/", "Default", _ingress_backend(ingress, default), "spec.defaultBackend")
 

@@ -213,6 +213,14 @@ async def test_traefik_middleware_on_a_service_stops_its_ingress(controller: Ing
     assert controller.find(b"GET", b"panel.example", b"/", Head()).refusal.status == 503
 
 
+async def test_service_upstream_follows_its_service(controller: IngressController, admin: Client) -> None:
+    await make(admin, "v1", "services", "mesh", {"spec": {"ports": [{"port": 80}], "sessionAffinity": "ClientIP"}})
+    await make_annotated(admin, "mesh", "nginx", {NGINX + "service-upstream": "true"})
+    assert "sessionAffinity: ClientIP" in await wait_until(admin, "mesh", served=False, event="NotServed")
+    await admin.resource("v1", "services").patch("mesh", {"spec": {"sessionAffinity": "None"}}, "default")
+    await wait_until(admin, "mesh", served=True, event="StandingIn")
+
+
 async def test_newer_ingress_cannot_take_a_host_or_learn_who_owns_it(
     controller: IngressController, admin: Client
 ) -> None:

@@ -1,13 +1,23 @@
 """Applies an Ingress's settings to a request that matched one of its paths, in the order of nginx's phases."""
 
 from collections.abc import Callable, Container
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import partial
 from ipaddress import ip_address
 
-from minik8s.addons.ingress.actions import TOO_LARGE, DirectResponse, HeaderChanges, Proxying, RouteAction
+from minik8s.addons.ingress.actions import (
+    TOO_LARGE,
+    Admission,
+    Authentication,
+    DirectResponse,
+    HeaderChanges,
+    Proxying,
+    RouteAction,
+)
 from minik8s.addons.ingress.annotations.htpasswd import Passwords
 from minik8s.addons.ingress.annotations.patterns import Rewrite
-from minik8s.addons.ingress.annotations.settings import Settings
+from minik8s.addons.ingress.annotations.ratelimit import Limiter
+from minik8s.addons.ingress.annotations.settings import Networks, Settings
 from minik8s.addons.ingress.backends import Backend
 from minik8s.addons.ingress.gatewayapi.matching import Request
 from minik8s.addons.ingress.heads import Head
@@ -23,12 +33,13 @@ _ACME = b"/.well-known/acme-challenge/"
 
 @dataclass(frozen=True)
 class Site:
-    """What all rules share: the backends, the hosts that have TLS (``*.`` for a wildcard), and the proxy's ports."""
+    """What all rules share: backends, the hosts that have TLS (``*.`` for a wildcard), ports and request counts."""
 
     backend_of: Callable[[Target], Backend]
     tls_hosts: Container[bytes] = ()
     http_port: int = 80
     https_port: int = 443
+    limiter: Limiter = field(default_factory=Limiter)
 
 
 @dataclass(frozen=True)
@@ -49,22 +60,24 @@ class IngressRule:
             return RouteAction(None, _NOT_SERVED, host, url)
         request = Request(method, host, url, head)
         cors = settings.cors_policy.changes(request.headers.get(b"origin", b"").strip()) if settings.cors_policy else ()
+        response = settings.headers.replaced + cors + settings.headers.added
         if cors and method == b"OPTIONS":
-            return RouteAction(None, _PREFLIGHT, host, url, response=cors)
+            return RouteAction(None, _PREFLIGHT, host, url, response=response)
         if (direct := self._direct_response(request, head)) is not None:
-            return RouteAction(None, direct, host, url, response=cors)
-        refusal = _NOT_SERVED
-        changes: tuple[HeaderChanges, ...] = ()
-        authentication = None
-        if self.passwords:
-            refusal = self._challenge()
-            changes = _WITHOUT_CREDENTIALS
+            return RouteAction(None, direct, host, url, response=response)
+
+        admission = self._admission(head.client)
+        refusal = _FORBIDDEN
+        verdict: bool | Authentication = self._admits(head.client)
+        if self.passwords and self._depends_on_password(head.client):
             verdict = self.passwords.check(request.headers.get(b"authorization", b""))
-            if verdict is False:
-                return RouteAction(None, refusal, host, url, response=cors)
-            authentication = None if verdict is True else verdict
-        tls = settings.backend_protocol == "HTTPS" or (settings.backend_protocol == "AUTO_HTTP" and head.secure)
-        proxying = Proxying(settings.max_body, settings.timeouts, tls, authentication)
+            refusal = self._challenge()
+        if verdict is False:
+            return RouteAction(None, refusal, host, url, response=response, proxying=Proxying(admission=admission))
+
+        authentication = None if verdict is True else verdict
+        proxying = Proxying(settings.max_body, settings.timeouts, self._uses_tls(head), authentication, admission)
+        changes = (_WITHOUT_CREDENTIALS if self.passwords else ()) + settings.headers.request
         url = self.rewrite.url(request) if self.rewrite else url
         host = settings.upstream_vhost.encode() or host
         backend = self.site.backend_of(self.target)
@@ -72,17 +85,30 @@ class IngressRule:
         if settings.session_cookie:
             cookies = request.headers.get(b"cookie", b"")
             backend, set_cookie = settings.session_cookie.session(backend, cookies, self.cookie_path, https=head.secure)
-        return RouteAction(backend, refusal, host, url, changes, cors + set_cookie, None, proxying)
+        response = settings.headers.hidden + set_cookie + response
+        return RouteAction(backend, refusal, host, url, changes, response, None, proxying)
+
+    def _uses_tls(self, head: Head) -> bool:
+        if (self.target.service, self.target.port) in self.settings.https_ports:
+            return True
+        protocol = self.settings.backend_protocol
+        return protocol == "HTTPS" or (protocol == "AUTO_HTTP" and head.secure)
+
+    def _admission(self, client: str) -> Admission | None:
+        limits = self.settings.limits
+        if limits is None or _is_in(client, self.settings.unlimited):
+            return None
+        return partial(self.site.limiter.admit, limits, client)
 
     def _direct_response(self, request: Request, head: Head) -> DirectResponse | None:
-        """Return the redirect or error that the request gets before authentication, if any."""
+        """Return the redirect or error that the request gets before limits and access control, if any."""
         if 0 < self.settings.max_body < int(head.length or 0):
             return TOO_LARGE
         if self.rewrite and self.rewrite.redirects:
             return DirectResponse(302, "redirect", self.rewrite.url(request))
         if not (head.secure or head.forwarded_https) and self._wants_https(request):
             return DirectResponse(308, "use HTTPS", self._https_url(request))
-        return None if self._admits(head.client) else _FORBIDDEN
+        return None
 
     def _wants_https(self, request: Request) -> bool:
         if request.path.startswith(_ACME):
@@ -106,10 +132,13 @@ class IngressRule:
             return True
         if not client:
             return False
-        address = ip_address(client)
-        if any(address in network for network in denied):
-            return False
-        return not allowed or any(address in network for network in allowed)
+        return not _is_in(client, denied) and (not allowed or _is_in(client, allowed))
+
+    def _depends_on_password(self, client: str) -> bool:
+        """Return whether the password decides. With ``satisfy: any``, being on the allow list is enough."""
+        if self.settings.satisfy_any:
+            return not (self.settings.allowed and self._admits(client))
+        return self._admits(client)
 
     def _challenge(self) -> DirectResponse:
         """Return the 401 response that asks for credentials."""
@@ -117,3 +146,10 @@ class IngressRule:
         realm = self.settings.auth.realm.replace("\\", "\\\\").replace('"', '\\"')
         header = f'WWW-Authenticate: Basic realm="{realm}"'.encode()
         return DirectResponse(401, "a user name and password are required", headers=(header,))
+
+
+def _is_in(client: str, networks: Networks) -> bool:
+    if not (client and networks):
+        return False
+    address = ip_address(client)
+    return any(address in network for network in networks)

@@ -7,9 +7,10 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import NamedTuple
 
 from minik8s.addons.ingress.actions import Timeouts
-from minik8s.addons.ingress.annotations import affinity, cors, patterns, unsupported
+from minik8s.addons.ingress.annotations import affinity, cors, patterns, snippet, unsupported
+from minik8s.addons.ingress.annotations.ratelimit import Limits, Rate
 from minik8s.addons.ingress.annotations.unsupported import NGINX, TRAEFIK
-from minik8s.apimachinery import names
+from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.meta import Object
 from minik8s.util.strconv import parse_bool
 
@@ -21,6 +22,7 @@ _TAKE_VARIABLES = ("rewrite-target", "upstream-vhost")
 _VARIABLE = re.compile(r"\$\{?[A-Za-z_]")
 _SIZE = re.compile(r"([0-9]{1,18})([kmg]?)")
 _UNITS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
+_BURST_MULTIPLIER = 5
 _CORS_METHODS = "GET, PUT, POST, DELETE, PATCH, OPTIONS"
 _CORS_MAX_AGE = 20 * 24 * 3600
 _CORS_HEADERS = (
@@ -51,7 +53,8 @@ class Settings:
     """What an Ingress's annotations ask for. The defaults here are those of the built-in controller's own class.
 
     ``warnings`` holds (event reason, message). With any ``refusals``, the Ingress must not be served; with
-    ``closes_hosts``, neither may the other paths of its hosts.
+    ``closes_hosts``, neither may the other paths of its hosts. ``https_ports`` holds the Services' names with the ports
+    that speak HTTPS, whatever ``backend_protocol`` says. The clients in ``unlimited`` are exempt from ``limits``.
     """
 
     schemes: frozenset[str] = frozenset(("http", "https"))
@@ -69,6 +72,12 @@ class Settings:
     auth: BasicAuth | None = None
     allowed: Networks = ()
     denied: Networks = ()
+    satisfy_any: bool = False
+    limits: Limits | None = None
+    unlimited: Networks = ()
+    headers: snippet.Snippet = field(default_factory=snippet.Snippet)
+    service_upstream: bool = False
+    https_ports: frozenset[tuple[str, int | str]] = frozenset()
     warnings: list[tuple[str, str]] = field(default_factory=list)
     refusals: list[str] = field(default_factory=list)
     closes_hosts: bool = False
@@ -76,18 +85,23 @@ class Settings:
     @property
     def is_plain(self) -> bool:
         """Whether requests are forwarded as if there were no annotations."""
-        return self == Settings(schemes=self.schemes, warnings=self.warnings)
+        return self == Settings(schemes=self.schemes, service_upstream=self.service_upstream, warnings=self.warnings)
 
     def add_unsupported(
-        self, annotations: Mapping[str, str], unread: list[str], stand_in: str, where: str = ""
+        self, annotations: Mapping[str, str], unread: list[str], stand_in: str, service: str = ""
     ) -> None:
-        """Add a warning or a refusal for each of the ``unread`` annotations. ``where`` names another object."""
+        """Add a warning or a refusal for each of the ``unread`` annotations. They are on ``service``, if given."""
+        where = f" on Service {service}" if service else ""
         for name in unread:
             if unsupported.controls_access(name, annotations):
                 self.refusals.append(f"{name}{where} may control access, and the built-in controller cannot enforce it")
                 self.closes_hosts |= unsupported.is_host_wide(name)
                 continue
-            if unsupported.changes_answers(name, annotations[name], stand_in):
+            if stand_in == "traefik" and unsupported.is_misplaced(name, on_service=bool(service)):
+                kind = "an Ingress" if service else "a Service"
+                self.warnings.append((IGNORED, f"{name}{where} has no effect: Traefik reads it only from {kind}"))
+                continue
+            if unsupported.changes_answers(name, annotations, stand_in):
                 self.refusals.append(f"the built-in controller cannot apply {name}{where}: {_REMEDY}")
                 continue
             needs = next((other for start, other in _NEEDS.items() if name.startswith(NGINX + start)), "")
@@ -98,8 +112,9 @@ class Settings:
 class _Reader:
     """Reads ingress-nginx's annotations by their short names, and remembers which are still ``unread``."""
 
-    def __init__(self, annotations: Mapping[str, str], settings: Settings) -> None:
+    def __init__(self, annotations: Mapping[str, str], settings: Settings, stand_in: str) -> None:
         self._annotations = annotations
+        self._stand_in = stand_in
         self._settings = settings
         self.unread = {name for name in annotations if unsupported.is_foreign(name)}
 
@@ -120,6 +135,23 @@ class _Reader:
                 self.warn(name, text or "", f"must be {error}; the annotation is ignored")
             return default
 
+    def get_limit[T](self, name: str, parse: Callable[[str], T], default: T) -> T:
+        """Like ``get``, for a value without which ingress-nginx does not serve the Ingress either."""
+        text = self.text(name)
+        try:
+            return parse(text) if text else default
+        except ValueError as error:
+            self.cannot_apply(name, f"must be {error}")
+            return default
+
+    def cannot_apply(self, name: str, complaint: str) -> None:
+        """Refuse the Ingress if an annotation is meant for its class or may control access, and otherwise warn."""
+        text = self._annotations[NGINX + name]
+        if self._stand_in == "nginx" or unsupported.controls_access(NGINX + name, self._annotations):
+            self.refuse(name, text, complaint)
+        else:
+            self.warn(name, text, f"{complaint}; the annotation is ignored")
+
     def warn(self, name: str, text: str, complaint: str) -> None:
         self._settings.warnings.append((INVALID, f"{NGINX}{name}: {text[:100]!r} {complaint}"))
 
@@ -132,7 +164,7 @@ def read(ingress: Object, *, stand_in: str) -> Settings:
     nginx_defaults = stand_in == "nginx"  # what ingress-nginx does without being asked
     annotations = ingress["metadata"].get("annotations") or {}
     settings = Settings()
-    reader = _Reader(annotations, settings)
+    reader = _Reader(annotations, settings, stand_in)
     settings.use_regex = reader.get("use-regex", _boolean, False)
     settings.rewrite_target = reader.get("rewrite-target", patterns.parse_target, "")
     settings.ssl_redirect = reader.get("ssl-redirect", _boolean, nginx_defaults)
@@ -155,6 +187,16 @@ def read(ingress: Object, *, stand_in: str) -> Settings:
     whitelisted = _networks(reader, "whitelist-source-range")
     settings.allowed = _networks(reader, "allowlist-source-range") or whitelisted
     settings.denied = _networks(reader, "denylist-source-range")
+    settings.satisfy_any = reader.get("satisfy", _is_any, False)
+    settings.limits = _limits(reader, ingress)
+    unlimited = reader.get_limit("limit-whitelist", _network_list, ())
+    settings.unlimited = reader.get_limit("limit-allowlist", _network_list, unlimited)
+    settings.service_upstream = reader.get("service-upstream", _boolean, False)
+    try:
+        settings.headers = snippet.parse(reader.text("configuration-snippet") or "")
+    except ValueError as error:
+        only = "the built-in controller only sets and clears headers, with fixed values"
+        reader.cannot_apply("configuration-snippet", f"has {error}, but {only}: {_REMEDY}")
     if stand_in == "traefik":
         _read_traefik_schemes(annotations, reader.unread, settings)
     settings.add_unsupported(annotations, sorted(reader.unread), stand_in)
@@ -171,6 +213,17 @@ def _read_traefik_schemes(annotations: Mapping[str, str], unread: set[str], sett
         elif name.lower() == TRAEFIK[0] + "router.tls" and value.lower() in ("", "true"):  # any other value is false
             settings.schemes -= {"http"}
             unread.remove(name)
+        elif name.lower() == TRAEFIK[0] + "router.pathmatcher" and value == "PathPrefix":  # the default
+            unread.remove(name)
+
+
+def _limits(reader: _Reader, ingress: Object) -> Limits | None:
+    multiplier = reader.get("limit-burst-multiplier", _multiplier, _BURST_MULTIPLIER)
+    counts = {1: reader.get_limit("limit-rps", _count, 0), 60: reader.get_limit("limit-rpm", _count, 0)}
+    rates = tuple(Rate(count, seconds, count * multiplier) for seconds, count in counts.items() if count)
+    connections = reader.get_limit("limit-connections", _count, 0)
+    zone = f"{meta.key(ingress)}/{ingress['metadata'].get('uid', '')}"
+    return Limits(zone, rates, connections) if rates or connections else None
 
 
 def _cors(reader: _Reader) -> cors.Cors:
@@ -223,10 +276,36 @@ def _basic_auth(reader: _Reader, namespace: str) -> BasicAuth | None:
 def _networks(reader: _Reader, name: str) -> Networks:
     text = reader.text(name)
     try:
-        return () if text is None else tuple(ip_network(network.strip(), strict=False) for network in text.split(","))
-    except ValueError:
-        reader.refuse(name, text or "", "must be a list of addresses and CIDRs, separated by commas")
+        return () if text is None else _network_list(text)
+    except ValueError as error:
+        reader.refuse(name, text or "", f"must be {error}")
         return ()
+
+
+def _network_list(text: str) -> Networks:
+    try:
+        return tuple(ip_network(network.strip(), strict=False) for network in text.split(","))
+    except ValueError:
+        raise ValueError("a list of addresses and CIDRs, separated by commas") from None
+
+
+def _is_any(text: str) -> bool:
+    if text not in ("any", "all"):
+        raise ValueError("any or all")
+    return text == "any"
+
+
+def _count(text: str) -> int:
+    """Parse a limit. As upstream, one that is not positive means none."""
+    if not re.fullmatch(r"[-+]?[0-9]{1,18}", text):
+        raise ValueError("a whole number, without a unit")
+    return max(0, int(text))
+
+
+def _multiplier(text: str) -> int:
+    if not (count := _count(text)):
+        raise ValueError("at least 1")
+    return count
 
 
 def _boolean(text: str) -> bool:

@@ -84,7 +84,9 @@ class _Path(NamedTuple):
 
     @property
     def is_string_prefix(self) -> bool:
-        """Whether ``/foo`` also matches ``/foobar``, as ImplementationSpecific does in both controllers."""
+        """Whether ``/foo`` also matches ``/foobar``: as ImplementationSpecific does, and in Traefik also Prefix."""
+        if self.served.stand_in == "traefik":
+            return not self.is_exact
         return bool(self.served.stand_in) and self.entry.get("pathType") == "ImplementationSpecific"
 
 

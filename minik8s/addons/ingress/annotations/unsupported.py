@@ -7,6 +7,8 @@ would answer differently. The others tune that controller, or are unknown to it,
 import re
 from collections.abc import Mapping
 
+from minik8s.util.strconv import parse_bool
+
 NGINX = "nginx.ingress.kubernetes.io/"
 #: Traefik's prefixes, with those of its version 1.
 TRAEFIK = ("traefik.ingress.kubernetes.io/", "traefik.frontend.", "traefik.backend.")
@@ -31,27 +33,19 @@ _SCHEME_BY_ENTRY_POINT = {"web": "http", "http": "http", "websecure": "https", "
 #: These protect every path of a host, whichever Ingress defines it.
 _HOST_WIDE = (*_CLIENT_CERTIFICATES, "server-snippet", "server-snippets", "router.tls.options")
 
-#: The annotations that change an answer, or which backend gives it, by the class whose controller reads them.
-_CHANGES_ANSWERS = {
-    "nginx": re.compile(
-        re.escape(NGINX) + r"(app-root|canary|custom-headers|custom-http-errors|default-backend|from-to-www-redirect"
-        r"|(configuration|server|stream)-snippet|(permanent|temporal)-redirect|limit-(connections|rps|rpm)"
-        r"|global-rate-limit|mirror-target|proxy-cookie-(domain|path)|proxy-redirect-(from|to)|proxy-ssl-secret"
-        r"|server-alias|ssl-ciphers|ssl-passthrough|upstream-hash-by|use-port-in-redirects|x-forwarded-prefix"
-        r"|service-upstream)"
-    ),
-    "traefik": re.compile(
-        re.escape(TRAEFIK[0]) + r"(router\.(pathmatcher|priority|tls\..+)"
-        r"|service\.(serverstransport|sticky\.cookie))",
-        re.IGNORECASE,
-    ),
-}
-#: Traefik's settings of a Service that change an answer only with this value.
-_CHANGING_VALUES = {
-    "service.serversscheme": ("https", "h2c"),
-    "service.passhostheader": ("false",),
-    "service.nativelb": ("true",),
-}
+#: ingress-nginx's annotations that change an answer, or which backend gives it.
+_NGINX_CHANGES = re.compile(
+    re.escape(NGINX) + r"(app-root|canary|custom-headers|custom-http-errors|default-backend|from-to-www-redirect"
+    r"|(configuration|server|stream)-snippet|(permanent|temporal)-redirect"
+    r"|mirror-target|proxy-cookie-(domain|path)|proxy-redirect-(from|to)|proxy-ssl-secret"
+    r"|server-alias|ssl-ciphers|ssl-passthrough|upstream-hash-by|use-port-in-redirects|x-forwarded-prefix)"
+)
+#: Traefik's annotations that do so with any value but an empty or zero one.
+_TRAEFIK_CHANGES = re.compile(r"router\.(priority|tls\..+|respondingtimeouts\..+)|service\.servers(transport|scheme)")
+_ZERO = re.compile(r"|0[a-z]*|false|off", re.IGNORECASE)
+#: Traefik's switches, with their defaults.
+_TRAEFIK_SWITCHES = {"service.passhostheader": True, "service.nativelb": False, "service.nodeportlb": False}
+_STICKY_COOKIE = "service.sticky.cookie"
 #: ingress-nginx's annotations that change an answer unless they have the words of their default.
 _NGINX_DEFAULTS = {
     NGINX + "proxy-http-version": {"1.1"},
@@ -92,15 +86,35 @@ def controls_access(name: str, annotations: Mapping[str, str]) -> bool:
     return short in _ACCESS_CONTROL
 
 
-def changes_answers(name: str, value: str, stand_in: str) -> bool:
+def is_misplaced(name: str, *, on_service: bool) -> bool:
+    """Return whether Traefik reads an annotation only from the other kind: routers from Ingresses, or the reverse."""
+    return name.lower().startswith(TRAEFIK[0] + ("router." if on_service else "service."))
+
+
+def changes_answers(name: str, annotations: Mapping[str, str], stand_in: str) -> bool:
     """Return whether the controller of the class ``stand_in`` would answer differently because of an annotation."""
-    value = value.strip().lower()
-    if stand_in == "traefik" and name.startswith(TRAEFIK[0]) and value in _CHANGING_VALUES.get(_short(name), ()):
-        return True
-    if stand_in == "nginx" and name in _NGINX_DEFAULTS and value:
+    if stand_in == "traefik":
+        return name.startswith(TRAEFIK[0]) and _changes_traefik(name, annotations)
+    value = annotations[name].strip().lower()
+    if stand_in != "nginx" or not value:
+        return False
+    if name in _NGINX_DEFAULTS:
         return set(value.split()) != _NGINX_DEFAULTS[name]
-    pattern = _CHANGES_ANSWERS.get(stand_in)
-    return bool(pattern and value not in ("", "0", "false", "off") and pattern.fullmatch(name))
+    return value not in ("0", "false", "off") and bool(_NGINX_CHANGES.fullmatch(name))
+
+
+def _changes_traefik(name: str, annotations: Mapping[str, str]) -> bool:
+    short = _short(name)
+    value = annotations[name].strip()
+    if short in _TRAEFIK_SWITCHES:
+        return bool(value) and parse_bool(value) is not _TRAEFIK_SWITCHES[short]
+    if short == "router.pathmatcher":
+        return value not in ("", "PathPrefix")
+    if f"{short}.".startswith(f"{_STICKY_COOKIE}."):
+        # Any option switches the cookie on, unless a section above it has a value other than true.
+        sections = (text for key, text in annotations.items() if _short(key) in ("service.sticky", _STICKY_COOKIE))
+        return all(text.lower() in ("", "true") for text in sections)
+    return not _ZERO.fullmatch(value) and bool(_TRAEFIK_CHANGES.fullmatch(short))
 
 
 def _short(name: str) -> str:

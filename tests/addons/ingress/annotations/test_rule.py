@@ -55,6 +55,27 @@ async def test_source_range_sees_the_connections_address_not_a_header() -> None:
         assert (await proxy.get()).endswith(b"ok")
 
 
+@pytest.mark.parametrize(
+    ("annotations", "statuses"),
+    [
+        ({"satisfy": "all", "allowlist-source-range": "127.0.0.1"}, [401, 200]),
+        ({"satisfy": "all", "allowlist-source-range": "10.0.0.1"}, [403, 403]),
+        ({"satisfy": "any", "allowlist-source-range": "127.0.0.1"}, [200, 200]),
+        ({"satisfy": "any", "allowlist-source-range": "10.0.0.1"}, [401, 200]),
+        ({"satisfy": "any", "allowlist-source-range": "127.0.0.0/8", "denylist-source-range": "127.0.0.1"}, [401, 200]),
+        ({"satisfy": "any", "denylist-source-range": "10.0.0.1"}, [401, 200]),
+        ({"satisfy": "any"}, [401, 200]),
+        ({"satisfy": "any", "allowlist-source-range": "10.0.0.1", "auth-type": ""}, [403, 403]),
+    ],
+    ids=str,
+)
+async def test_satisfy_any_takes_an_allowed_address_or_a_password(annotations, statuses) -> None:
+    async with serving({**BASIC, **annotations}) as (proxy, backend):
+        answers = [await proxy.get(Authorization=basic(f"jane:{password}")) for password in ("wrong", "secret")]
+        assert [int(each.split()[1]) for each in answers] == statuses
+        assert not any("authorization" in headers for _, headers, _ in backend.seen)
+
+
 async def test_cors_answers_preflights_before_authentication_and_marks_every_response() -> None:
     annotations = {**BASIC, "enable-cors": "true", "cors-allow-origin": "https://*.shop.example, http://localhost:3000"}
     allowed = b"Access-Control-Allow-Origin: https://a.shop.example\r\n"
@@ -62,7 +83,8 @@ async def test_cors_answers_preflights_before_authentication_and_marks_every_res
         preflight = await proxy.ask(
             b"OPTIONS / HTTP/1.1\r\nHost: shop.example\r\nOrigin: https://a.shop.example\r\nConnection: close\r\n\r\n"
         )
-        assert preflight.startswith(b"HTTP/1.1 204 No Content\r\n" + allowed)
+        assert preflight.startswith(b"HTTP/1.1 204 No Content\r\n")
+        assert allowed in preflight
         assert b"Access-Control-Max-Age: 1728000\r\n" in preflight
         assert preflight.endswith(b"\r\n\r\n")
         assert allowed in await proxy.get(Origin="https://a.shop.example")

@@ -3,6 +3,7 @@
 import pytest
 
 from minik8s.addons.ingress.routes import BadPath
+from minik8s.diagnosis.facts import routing
 from minik8s.net.http1.parser import BadHead
 from tests.addons.ingress.annotations.site import HOST, Table, served
 from tests.addons.ingress.objects import backend
@@ -48,15 +49,18 @@ def test_longest_pattern_wins_and_makes_all_of_the_hosts_nginx_paths_patterns() 
     assert {url: table.ask(url).split()[0] for url in urls} == urls
 
 
-@pytest.mark.parametrize(("stand_in", "result"), [("nginx", "web /foobar"), ("traefik", "web /foobar"), ("", "404")])
-def test_implementation_specific_is_a_string_prefix_in_the_classes_we_stand_in_for(stand_in: str, result: str) -> None:
-    table = Table(served({}, "/foo", ("/bar", "Prefix"), stand_in=stand_in))
-    assert [table.ask(url) for url in ("/foobar", "/bar", "/bar/x", "/barn")] == [
-        result,
-        "web /bar",
-        "web /bar/x",
-        "404",
-    ]
+@pytest.mark.parametrize(
+    ("stand_in", "matched"),
+    [
+        ("nginx", "/foobar /bar /bar/x /dir"),
+        ("traefik", "/foobar /bar /bar/x /barn"),
+        ("", "/bar /bar/x /dir"),
+    ],
+)
+def test_which_paths_are_string_prefixes_depends_on_the_class(stand_in: str, matched: str) -> None:
+    table = Table(served({}, "/foo", ("/bar", "Prefix"), ("/dir/", "Prefix"), stand_in=stand_in))
+    urls = ("/foobar", "/bar", "/bar/x", "/barn", "/dir")
+    assert [url for url in urls if table.ask(url) == f"web {url}"] == matched.split()
 
 
 def test_pattern_does_not_take_a_path_from_an_older_ingress_of_another_namespace() -> None:
@@ -204,3 +208,12 @@ def test_a_shorter_path_serves_the_scheme_that_a_longer_one_leaves_out() -> None
 def test_a_conflict_in_both_schemes_is_reported_once() -> None:
     table = Table(traefik("a", ("/", "Prefix")), traefik("b", ("/", "Prefix")), traefik("c", ("/c", "Prefix"), tls=""))
     assert len(table.conflicts) == 1
+
+
+@pytest.mark.parametrize("stand_in", ["nginx", "traefik", ""])
+@pytest.mark.parametrize("kind", ["Prefix", "Exact", "ImplementationSpecific"])
+def test_why_matches_paths_as_the_proxy_does(stand_in, kind) -> None:
+    made = served({}, ("/foo", kind), ("/dir/", kind), stand_in=stand_in, ingressClassName=stand_in)
+    known = routing.routes_of({**made.ingress, "kind": "Ingress"})
+    for url in ("/foo", "/foobar", "/foo/x", "/dir", "/dir/x"):
+        assert (routing.match(known, "shop.example", url) is None) == (Table(made).ask(url) == "404"), url
