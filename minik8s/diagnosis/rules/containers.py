@@ -40,7 +40,7 @@ from minik8s.diagnosis.rules.table import (
 #: A pattern in the kubelet's reason and message -> advice.
 _BLOCKED = {
     "^DeviceUnavailable": "Check the device, and its plugin's pod on this node. The kubelet retries by itself.",
-    "are damaged": "Act on the message.",
+    "are damaged|^CreateContainerError this node cannot": "Act on the message.",
     "InvalidImageName": "Correct the image's name: [REGISTRY/]REPOSITORY[:TAG], with the repository in lower case.",
     "ConfigError": "Compare the message with the container's env and securityContext.",
     r"(?is)(ContainerError|StartError).*(\bexec\b|executable|chdir|working directory|no command|not a directory)": (

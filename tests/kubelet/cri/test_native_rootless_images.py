@@ -172,14 +172,14 @@ def test_without_subordinate_ids_added_capabilities_are_refused_only_where_a_pro
         return {"image": image, "command": ["id", "-u"], "security": {**ids, "add_capabilities": [added]}}
 
     cases = {
-        "file-capability": case("NET_ADMIN", run_as_user=101),
+        "other-file-capability": case("NET_ADMIN", run_as_user=101),
         "own-capability": case("NET_BIND_SERVICE", run_as_user=101),
         "no-such-program": case("NET_ADMIN", "mk8s.local/host", run_as_user=101),
         "root": case("NET_RAW", run_as_user=0, run_as_group=0),
         "root-in-a-group": case("NET_RAW", run_as_group=5),
     }
     said = run(home, cases, subordinate_ids=False)
-    assert "cannot give NET_ADMIN to /capable/busybox as user 101: set runAsUser" in said["file-capability"]["refusal"]
+    assert said["other-file-capability"]["log"] == ["101"]
     assert "both runAsGroup: 5 and NET_RAW: set runAsGroup: 0" in said["root-in-a-group"]["refusal"]
     assert [said[name]["log"] for name in ("own-capability", "no-such-program", "root")] == [["101"], ["101"], ["0"]]
 

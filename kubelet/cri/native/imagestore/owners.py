@@ -86,6 +86,12 @@ class Mappings:
         return Owners.RIGHT if is_known or is_single else Owners.UNKNOWN
 
 
+def noted_user(path: str) -> int:
+    """Return the user that a file has in its image, if it was unpacked with a single id."""
+    noted = set(os.listxattr(path)).intersection(OWNER_XATTRS)
+    return int(os.getxattr(path, noted.pop()).partition(b":")[0]) if noted else 0
+
+
 def _is_unmapped(path: str, info: os.stat_result) -> bool:
     """Tell an unmapped owner from ``nobody``, by a change that only the owner or its namespace's root may make."""
     try:
