@@ -376,8 +376,9 @@ def _read_id(path: str) -> str:
 
 
 async def _attach_when_started(session: Session, options: DebugOptions, pod: Object) -> int:
-    """Wait until the debug container has started, then attach to it."""
+    """Wait until the debug container has started, then attach to it. Say what keeps it waiting."""
     meta = pod["metadata"]
+    reported = set()
     async for current in watching.states(session.client.resource("v1", "pods"), meta["namespace"], meta["name"]):
         if current is None:
             break
@@ -390,4 +391,8 @@ async def _attach_when_started(session: Session, options: DebugOptions, pod: Obj
         state = states.get(options.container) or {}
         if "running" in state or "terminated" in state:
             return await attach_or_log(session, options, current)
+        message = (state.get("waiting") or {}).get("message")
+        if message and message not in reported and not options.quiet:
+            reported.add(message)
+            print_error(f"Warning: container {options.container}: {message}")
     raise CliError(f"pod {meta['name']} was deleted")
