@@ -238,7 +238,7 @@ class VolumeManager:
 
     def _write(self, pod: v1.Pod, volume: ReadOnlyObject, files: dict[str, atomic.File]) -> None:
         if "configMap" in volume or not self._withholds_secrets:
-            write_payload(self.path(pod, volume), files, fs_group(pod))
+            write_payload(self.path(pod, volume), files, pod, volume["name"])
 
     def path(self, pod: v1.Pod, volume: ReadOnlyObject) -> Path:
         uid = pod["metadata"]["uid"]

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Literal
 
 from minik8s.apimachinery import v1
+from minik8s.kubelet.container.security import effective, fs_group
 from minik8s.kubelet.containerized import on_host
 from minik8s.kubelet.cri.shim import paths
 from minik8s.kubelet.volumes import atomic
@@ -126,14 +127,41 @@ def _set_group_and_mode(file: int | str, group: int, mode: int) -> None:
             os.chmod(file, stat.S_IMODE(info.st_mode) | mode)
 
 
-def write_payload(path: Path, files: dict[str, atomic.File], group: int | None) -> None:
-    """Write a volume's files with the pod's fsGroup ``group``, or with modes that stand in for it."""
-    if has_one_id():  # the container owns the files, and ssh and PostgreSQL refuse an own key that others may read
-        atomic.write(path, {name: replace(file, mode=file.mode | 0o400, user=None) for name, file in files.items()})
+def write_payload(path: Path, files: dict[str, atomic.File], pod: v1.Pod, volume: str) -> None:
+    """Write the files of a pod's ``volume`` with the pod's fsGroup, or with modes that stand in for it."""
+    group = fs_group(pod)
+    if has_one_id():
+        users = _users_of(pod, volume) if group is None else None
+        atomic.write(path, {name: _with_one_owner(file, users, path / name) for name, file in files.items()})
     elif group is None or may_assign(group, "gid"):
         atomic.write(path, {name: _readable_by_owner(file) for name, file in files.items()}, group=group)
     else:
         atomic.write(path, {name: _readable_by_all(file) for name, file in files.items()})
+
+
+def _users_of(pod: v1.Pod, volume: str) -> set[int] | None:
+    """Return the users of the containers that mount a volume, or None if one may be root."""
+    users = {
+        effective(pod, container).get("runAsUser") or 0
+        for container in (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ()))
+        if any(mount["name"] == volume for mount in container.get("volumeMounts") or ())
+    }
+    return None if not users or 0 in users else users
+
+
+def _with_one_owner(file: atomic.File, users: set[int] | None, written: Path) -> atomic.File:
+    """Return a file for a node on which each container owns it, with the access that ``users`` have elsewhere.
+
+    For example, user 1000 cannot read a key of mode 0400 that is root's, so the key gets mode 0. Only the owner's bits
+    change, because ssh and PostgreSQL refuse an own key that others may read. If ``users`` is None, it can be read.
+    """
+    mode = file.mode | stat.S_IRUSR
+    if users and file.user not in users:
+        allowed = (file.mode << 3 | file.mode << 6) & stat.S_IRWXU  # the user may be in root's group
+        with contextlib.suppress(OSError):  # a running pod keeps the access that it has; stored by <= 0.8.0
+            allowed |= written.stat().st_mode
+        mode &= ~(stat.S_IRUSR | stat.S_IXUSR) | allowed
+    return replace(file, mode=mode, user=None)
 
 
 def _readable_by_owner(file: atomic.File) -> atomic.File:

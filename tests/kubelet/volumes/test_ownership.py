@@ -1,11 +1,13 @@
 """``fsGroup`` where the kubelet cannot assign that group: beyond its subordinate ids, as a plain user with Docker, or with one id."""
 
 import os
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from minik8s.kubelet.volumes import ownership
+from minik8s.kubelet.volumes.atomic import File
 from minik8s.kubelet.volumes.payload import VolumeError
 from tests.kubelet.making import pod
 from tests.kubelet.volumes.harness import Harness
@@ -56,3 +58,28 @@ async def test_with_one_id_the_container_owns_its_volumes_so_they_stay_private(t
     tmp_path.chmod(0o700)
     await ownership.set_volume_ownership(of, tmp_path)
     assert tmp_path.stat().st_mode & 0o777 == 0o700
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(
+    ("users", "context", "file", "mode"),
+    [
+        ([1000], {}, File(b"", 0o400), 0),
+        ([1000], {}, File(b"", 0o744), 0o644),
+        ([1000], {}, File(b"", 0o440), 0o440),
+        ([1000], {}, File(b"", 0o600, user=1000), 0o600),
+        ([1000], {"fsGroup": 5}, File(b"", 0o400), 0o400),
+        ([1000, 0], {}, File(b"", 0o400), 0o400),
+        ([1000, None], {}, File(b"", 0o400), 0o400),
+    ],
+)
+def test_with_one_id_a_user_has_the_access_that_it_has_elsewhere(tmp_path, monkeypatch, users, context, file, mode):
+    monkeypatch.setattr(ownership, "_mapped", lambda kind: [range(1)])
+    containers = [{"securityContext": {"runAsUser": user}, "volumeMounts": [{"name": "v"}]} for user in users]
+    of = {"spec": {"securityContext": context, "containers": containers}}
+    for data in (b"first", b"updated"):
+        ownership.write_payload(tmp_path, {"key": replace(file, data=data)}, of, "v")
+        assert (tmp_path / "key").stat().st_mode & 0o777 == mode
+    (tmp_path / "key").chmod(file.mode)
+    ownership.write_payload(tmp_path, {"key": file}, of, "v")
+    assert (tmp_path / "key").stat().st_mode & 0o777 == file.mode, "a pod of 0.8.0 goes on"
