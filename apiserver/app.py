@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator
+from typing import override
 
 from fastapi import APIRouter, FastAPI
 from starlette.middleware import Middleware
@@ -103,6 +104,7 @@ class App(FastAPI):
         self.user_middleware = filters(self._context, self._auditor, self._tracing, self._faults)
         self.middleware_stack = self.build_middleware_stack()
 
+    @override
     def build_middleware_stack(self) -> ASGIApp:
         """Wrap the router in the filters and nothing else.
 

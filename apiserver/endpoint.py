@@ -30,11 +30,11 @@ from minik8s.apiserver.timeslice import sliced
 
 #: Allocates an object's IP addresses and ports, given the new and the old object (None on create). May change the new
 #: one.
-Allocate = Callable[[Object, Object | None], Awaitable[ExtraKeys]]
+type Allocate = Callable[[Object, Object | None], Awaitable[ExtraKeys]]
 # Returns the store keys of the addresses and ports that an object gives back when it is deleted.
-Release = Callable[[Object], list[str]]
+type Release = Callable[[Object], list[str]]
 #: Computes an object with a field manager. It must be pure, because it may be interrupted and called again.
-FieldOperation = Callable[[FieldManager], Object]
+type FieldOperation = Callable[[FieldManager], Object]
 
 
 class Endpoint:

@@ -5,7 +5,7 @@ for all watchers whose form has the same ``key``. ``handlers.protobufform`` does
 """
 
 from collections.abc import Sequence
-from typing import Any, Protocol
+from typing import Any, Protocol, override
 
 import orjson
 
@@ -146,10 +146,12 @@ class PartialForm(_DecodedForm):
         self._api_version = f"{_META}/{version}"
         self.key = ("partial", version)
 
+    @override
     def single(self, body: bytes) -> Object:
         metadata = self.codec.decode_body(body)["metadata"]
         return {"kind": "PartialObjectMetadata", "apiVersion": self._api_version, "metadata": metadata}
 
+    @override
     def shaped(self, bodies: Sequence[bytes], metadata: Object) -> Object:
         return {
             "kind": "PartialObjectMetadataList",
@@ -158,6 +160,7 @@ class PartialForm(_DecodedForm):
             "items": [self.single(body) for body in bodies],
         }
 
+    @override
     def empty(self, metadata: Object) -> Object:
         return {"kind": "PartialObjectMetadata", "apiVersion": self._api_version, "metadata": metadata}
 
@@ -184,6 +187,7 @@ class TableForm(_DecodedForm):
         self.key = ("table", version, include, with_columns, strategy.resource)
 
     @property
+    @override
     def following(self) -> TableForm:
         """Return the serializer for a watch's events after the first, which omits the Table's column definitions."""
         if not self._with_columns:
@@ -205,16 +209,19 @@ class TableForm(_DecodedForm):
             "metadata": obj["metadata"],
         }
 
+    @override
     def single(self, body: bytes) -> Object:
         obj = self.decoded(body)
         version = obj["metadata"].get("resourceVersion")  # the dry run of a create has none
         metadata = {"resourceVersion": version} if version else {}
         return self._table([self._row(obj, current_world().time())], metadata)
 
+    @override
     def shaped(self, bodies: Sequence[bytes], metadata: Object) -> Object:
         now = current_world().time()
         return self._table([self._row(self.decoded(body), now) for body in bodies], metadata)
 
+    @override
     def empty(self, metadata: Object) -> Object:
         # A client reads the bookmark's version and annotations from the object in its row.
         obj = {"kind": "PartialObjectMetadata", "apiVersion": f"{_META}/{self._version}", "metadata": metadata}
@@ -230,7 +237,7 @@ class TableForm(_DecodedForm):
         return table
 
 
-AnyForm = PlainForm | PartialForm | TableForm
+type AnyForm = PlainForm | PartialForm | TableForm
 
 
 def form_for(

@@ -10,7 +10,7 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, page_not_found, text_response
 from minik8s.componentbase.slis import HealthMetrics
 
-Check = Callable[[], Awaitable[str | None]]
+type Check = Callable[[], Awaitable[str | None]]
 HEALTH_PATHS = ("/healthz", "/livez", "/readyz")
 
 

@@ -28,7 +28,7 @@ _DURATION_LABELS = ("group", "resource", "scope", "subresource", "verb", "versio
 _REQUEST_LABELS = ("code", *_DURATION_LABELS)
 _LABEL_ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 
-Labels = tuple[str, ...]
+type Labels = tuple[str, ...]
 type Family = Metric
 
 

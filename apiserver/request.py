@@ -14,9 +14,9 @@ from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.encoding.pieces import Pieces
 from minik8s.util.strconv import parse_int64
 
-Scope = MutableMapping[str, Any]
-Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
-Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
+type Scope = MutableMapping[str, Any]
+type Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
+type Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
 
 #: The key of the ``Request`` in the ASGI scope.
 REQUEST = "minik8s.request"

@@ -20,7 +20,7 @@ PROTOBUF = PROTOBUF_TYPE.encode()
 #: Responses of at least this size are gzipped, at the fastest level, if the client accepts it (upstream's threshold).
 GZIP_FROM = 128 * 1024
 _NO_CACHE = (b"cache-control", b"no-cache, private")
-Headers = Iterable[tuple[bytes, bytes]]
+type Headers = Iterable[tuple[bytes, bytes]]
 _GROUPS = frozenset(r.group for r in RESOURCES) - {""}
 
 

@@ -41,7 +41,7 @@ from benchmarks import podmix, tables
 from benchmarks.apiservers import BaselineApiServer, BaselineStore, KubeApiServer
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 
-Figures = dict[str, float]
+type Figures = dict[str, float]
 
 PODS = {"l100": 100, "l1000": 1000, "l5000": 5000}
 #: The namespace whose pods come from ``podmix``.

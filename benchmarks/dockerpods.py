@@ -54,7 +54,7 @@ class Cost(NamedTuple):
 
 
 #: Runs a job, and records its cost in the named row.
-Measure = Callable[[str, Callable[[], object]], None]
+type Measure = Callable[[str, Callable[[], object]], None]
 
 
 def _counters() -> Cost:

@@ -23,7 +23,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-Times = tuple[float, float]
+type Times = tuple[float, float]
 
 
 def _timed(action: Callable[[], object]) -> Times:

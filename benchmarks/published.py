@@ -14,7 +14,7 @@ _README_COLUMNS = {"root": "minik8s", "upstream": "upstream Kubernetes"}
 _README_ROWS = ("pod to its end, s", "are ready, s", "idle cluster, MiB")
 
 #: Each program's version, by its name.
-Versions = Mapping[str, str]
+type Versions = Mapping[str, str]
 
 
 @dataclass(frozen=True)

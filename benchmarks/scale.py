@@ -46,9 +46,9 @@ NODES_PER_NAMESPACE = 100
 MIN_CALLS = 50
 WATCHERS = 500
 WATCHED_WRITES = 200
-Step = dict[str, Any]
+type Step = dict[str, Any]
 #: Keeps a figure under its row's name, for ``--samples``.
-Record = Callable[[str, float], None]
+type Record = Callable[[str, float], None]
 
 
 class Usage(NamedTuple):

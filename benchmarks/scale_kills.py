@@ -35,7 +35,7 @@ CHURN_RATE = 10
 KILL_AT = 5
 TIMEOUT = 300.0
 #: A pod's node and container IDs, none of which a kill may change.
-Placement = tuple[str, tuple[str, ...]]
+type Placement = tuple[str, tuple[str, ...]]
 
 
 class Ledger:

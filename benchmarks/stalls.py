@@ -5,6 +5,7 @@ The row "nothing else" includes the periodic commits and WAL segment changes, an
 """
 
 import asyncio
+import itertools
 import random
 import time
 from collections.abc import Awaitable, Callable
@@ -23,11 +24,11 @@ def _key(number: int) -> bytes:
 
 
 async def _write_all(client: EtcdClient, numbers: list[int]) -> None:
-    starts = iter(range(0, len(numbers), _BATCH))
+    batches = itertools.batched(numbers, _BATCH, strict=False)
 
     async def write() -> None:
-        for start in starts:
-            await client.txn([], [op_put(_key(number), _VALUE) for number in numbers[start : start + _BATCH]])
+        for batch in batches:
+            await client.txn([], [op_put(_key(number), _VALUE) for number in batch])
 
     await asyncio.gather(*(write() for _ in range(4)))
 

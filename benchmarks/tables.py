@@ -9,7 +9,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 #: The figure of each round, by row and column.
-Samples = dict[str, dict[str, list[float]]]
+type Samples = dict[str, dict[str, list[float]]]
 
 _BLOCK = re.compile(r"^<!-- measured: (\S+) -->\n(?:(?!<!-- measured: ).*\n)*?<!-- end: \1 -->$", re.MULTILINE)
 #: The end of the name of a row that holds a rate.

@@ -3,8 +3,6 @@
 :mod:`cli.registry` names the module that declares each command. A function may serve several, with a decorator each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple
 

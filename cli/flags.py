@@ -9,8 +9,6 @@ A command's options are a subclass of :class:`Options`. Each flag is an attribut
 These are not dataclasses, because importing and defining those would slow down every short command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Self, TypedDict, Unpack
 

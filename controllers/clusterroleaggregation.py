@@ -1,6 +1,7 @@
 """Fills each ClusterRole that has an ``aggregationRule`` with the rules of the ClusterRoles that it selects."""
 
 from collections.abc import Iterable
+from typing import override
 
 import orjson
 
@@ -35,6 +36,7 @@ class ClusterRoleAggregationController(BaseController):
             if is_part or meta.name(other) == meta.name(versions[0]):
                 self.queue.add(meta.name(other))
 
+    @override
     async def reconcile(self, key: str) -> None:
         role = self.roles.get(key)
         if role is None or not role.get("aggregationRule"):

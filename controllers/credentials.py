@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import AsyncIterator, Mapping
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery.meta import parse_time
 from minik8s.kubeclient import ApiError, Client
@@ -69,9 +69,11 @@ class _AccountClient(Client):
         self._renew_at = 0.0
         self._renewing = asyncio.Lock()
 
+    @override
     async def close(self) -> None:
         return
 
+    @override
     def _headers(self, headers: Mapping[str, str] | None = None) -> dict[str, str]:
         return {
             "accept": "application/json",
@@ -80,6 +82,7 @@ class _AccountClient(Client):
             "authorization": f"Bearer {self._token}",
         }
 
+    @override
     async def request(self, *args: Any, **kwargs: Any) -> Response:
         await self._ensure_token()
         sent_token = self._token
@@ -94,6 +97,7 @@ class _AccountClient(Client):
         await self._ensure_token()
         return await super().request(*args, **kwargs)
 
+    @override
     async def stream(self, *args: Any, **kwargs: Any) -> AsyncIterator[bytes]:
         await self._ensure_token()
         chunks = super().stream(*args, **kwargs)

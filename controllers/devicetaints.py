@@ -3,6 +3,7 @@
 """
 
 from collections.abc import Callable
+from typing import override
 
 from minik8s.api import resourceclaims
 from minik8s.api.pod import is_terminal
@@ -126,6 +127,7 @@ class DeviceTaintEvictionController(BaseController):
         if _no_execute_taints(old) != _no_execute_taints(new):
             self._enqueue_all_pods()
 
+    @override
     async def reconcile(self, key: str) -> None:
         if "/" in key:
             await self._sync_pod(key)

@@ -4,6 +4,7 @@ The API server's eviction subresource decrements that number. Upstream: ``pkg/co
 """
 
 from collections.abc import Iterable
+from typing import override
 
 from minik8s.api.pod import is_active, is_ready
 from minik8s.apimachinery import meta, v1
@@ -191,6 +192,7 @@ class DisruptionController(BaseController):
             {**pod, "status": {**pod["status"], "conditions": conditions}}
         )
 
+    @override
     async def reconcile(self, key: str) -> None:
         if key.startswith(_POD_KEY_PREFIX):
             await self._reset_stale_condition(key)

@@ -5,6 +5,7 @@ import ipaddress
 import math
 from collections.abc import Iterable
 from itertools import chain
+from typing import override
 
 from minik8s.api.pod import is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
@@ -13,10 +14,10 @@ from minik8s.controllers.util import pods
 from minik8s.controllers.util.throttle import SyncThrottle
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 
-_Port = tuple[str, str, int, str]
-PortKey = tuple[_Port, ...]
+type _Port = tuple[str, str, int, str]
+type PortKey = tuple[_Port, ...]
 #: The ready and the unready addresses of a subset.
-_Addresses = tuple[list[v1.EndpointAddress], list[v1.EndpointAddress]]
+type _Addresses = tuple[list[v1.EndpointAddress], list[v1.EndpointAddress]]
 
 HEADLESS = "service.kubernetes.io/headless"
 MANAGED_BY = "endpoints.kubernetes.io/managed-by"
@@ -210,6 +211,7 @@ class EndpointsController(BaseController):
         self.endpoints.on(delete=lambda endpoints: self.queue.add(meta.key(endpoints)))
         self.endpoints.on(update=lambda _, endpoints: self._forget_if_cached(meta.key(endpoints)))
 
+    @override
     async def run(self) -> None:
         await asyncio.gather(*(informer.wait_synced() for informer in self.informers))
         # Their Services may have been deleted while no controller was running.
@@ -223,6 +225,7 @@ class EndpointsController(BaseController):
         if written and (self.endpoints.has_passed(written) or _version(written) == _version(self.endpoints.get(key))):
             del self._written[key]
 
+    @override
     async def reconcile(self, key: str) -> None:
         self.throttle.synced(key)
         self._forget_if_cached(key)

@@ -6,8 +6,10 @@ Upstream: ``pkg/controller/endpointslice``.
 A ``PortKey`` is a pod's ports for a Service, as sorted tuples of name, protocol, number and application protocol.
 """
 
+import itertools
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from typing import override
 
 from minik8s.api.pod import is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
@@ -219,8 +221,8 @@ def _reconcile_group(
             changes.update.append({**draft.existing, "metadata": metadata, "endpoints": draft.endpoints})
     if not existing and not to_add:
         changes.create.append(_new_slice(service, group, [], labels))
-    for start in range(0, len(to_add), MAX_ENDPOINTS):
-        changes.create.append(_new_slice(service, group, to_add[start : start + MAX_ENDPOINTS], labels))
+    for batch in itertools.batched(to_add, MAX_ENDPOINTS, strict=False):
+        changes.create.append(_new_slice(service, group, list(batch), labels))
 
 
 def _new_slice(
@@ -352,6 +354,7 @@ class EndpointSliceController(BaseController):
             for key in sorted(self.members.services_of(meta.key(pod))):
                 self.queue.add(key)
 
+    @override
     async def reconcile(self, key: str) -> None:
         self.throttle.synced(key)
         service = self.services.get(key)

@@ -7,7 +7,7 @@ cluster.
 
 import ipaddress
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
@@ -29,9 +29,9 @@ SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror"
 _LEADER = "control-plane.alpha.kubernetes.io/leader"
 _NOT_COPIED = ("endpoints.kubernetes.io/last-change-trigger-time", "kubectl.kubernetes.io/last-applied-configuration")
 
-Group = tuple[str, PortKey]
+type Group = tuple[str, PortKey]
 #: An IP address, and the uid of its target.
-_AddressKey = tuple[str, str]
+type _AddressKey = tuple[str, str]
 
 
 class Mirrored(NamedTuple):
@@ -196,6 +196,7 @@ class EndpointSliceMirroringController(BaseController):
         if service is None or not service["spec"].get("selector") or self.slices.any(key):
             self.queue.add(key)
 
+    @override
     async def reconcile(self, key: str) -> None:
         endpoints = self.endpoints.get(key)
         service = self.services.get(key)

@@ -2,6 +2,8 @@
 ``pkg/controller/volume/ephemeral``.
 """
 
+from typing import override
+
 from minik8s.api import volumes
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
@@ -49,6 +51,7 @@ class EphemeralVolumeController(BaseController):
         for pod in self.pods.by_index("claim", meta.key(claim)):
             self._enqueue_pod(pod)
 
+    @override
     async def reconcile(self, key: str) -> None:
         pod = self.pods.get(key)
         if pod is None or meta.is_deleting(pod):

@@ -7,6 +7,7 @@ object with a finalizer), the namespace's conditions list them and the controlle
 import asyncio
 from collections import Counter
 from dataclasses import dataclass, field
+from typing import override
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
@@ -126,6 +127,7 @@ class NamespaceController(BaseController):
         if namespace is not None and meta.is_deleting(namespace):
             self.queue.add(meta.name(namespace))
 
+    @override
     async def reconcile(self, key: str) -> None:
         namespace = self.namespaces.get(key)
         if namespace is None or not meta.is_deleting(namespace):

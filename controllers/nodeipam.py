@@ -1,6 +1,7 @@
 """Allocates each Node a unique pod CIDR from the cluster CIDR. Upstream: ``pkg/controller/nodeipam``."""
 
 import ipaddress
+from typing import override
 
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.loop import BaseController, Context
@@ -107,6 +108,7 @@ class NodeIpamController(BaseController):
                 cidr_set.release(cidr)
         self._released = True
 
+    @override
     async def reconcile(self, key: str) -> None:
         node = self.nodes.get(key)
         if node is None or pod_cidrs(node) or not self.sets:

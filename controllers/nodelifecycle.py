@@ -8,7 +8,7 @@ period.
 """
 
 import asyncio
-from typing import Any
+from typing import Any, override
 
 from minik8s.api.pod import is_ready, is_terminal
 from minik8s.apimachinery import meta, v1
@@ -111,6 +111,7 @@ class NodeLifecycleController(BaseController):
         if is_ready(new) and not is_ready(old):
             self._pod_added(new, _REMARK_SECONDS)
 
+    @override
     async def run(self) -> None:
         await asyncio.gather(*(informer.wait_synced() for informer in self.informers))
         # A new leader has seen no heartbeats yet, so every Node gets the full grace period.
@@ -133,6 +134,7 @@ class NodeLifecycleController(BaseController):
 
     # --- one node
 
+    @override
     async def reconcile(self, key: str) -> None:
         node = self.nodes.get(key)
         if node is None:

@@ -3,11 +3,12 @@
 import ipaddress
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import override
 
 from minik8s.componentbase.flags import flag, parse, period, several
 from minik8s.componentbase.options import SECURE_PORT, Connecting, LeaderElection, Logging, SecureServing
 
-Network = ipaddress.IPv4Network | ipaddress.IPv6Network
+type Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 #: Default prefix length of a Node's pod CIDR, by IP version.
 _MASKS = {4: 24, 6: 64}
 
@@ -62,6 +63,7 @@ class Options(Connecting, LeaderElection, SecureServing, Logging):
     local_volume_root: str = flag("", "directory in which each of --local-volume-nodes has its own")
     terminated_pod_gc_threshold: int = flag(12500, "number of terminated pods to keep", sign="any")
 
+    @override
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.local_volume_nodes and not self.local_volume_root:

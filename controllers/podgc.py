@@ -5,6 +5,7 @@ and the oldest finished pods beyond ``--terminated-pod-gc-threshold``.
 """
 
 import asyncio
+from typing import override
 
 from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta, v1
@@ -74,6 +75,7 @@ class PodGCController(BaseController):
     def _pod_deleted(self, pod: v1.Pod) -> None:
         self._terminated.pop(meta.key(pod), None)
 
+    @override
     async def run(self) -> None:
         await asyncio.gather(*(informer.wait_synced() for informer in self.informers))
         async with asyncio.TaskGroup() as group:
@@ -99,6 +101,7 @@ class PodGCController(BaseController):
         for pod in excess(ended, self.threshold):
             self.queue.add(meta.key(pod))
 
+    @override
     async def reconcile(self, key: str) -> None:
         pod = self.pods.get(key)
         if pod is None:

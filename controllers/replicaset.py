@@ -7,7 +7,7 @@ A ``Pod`` wraps a cached pod (``object``) with precomputed flags. It is *active*
 """
 
 from collections.abc import Sequence
-from typing import ClassVar
+from typing import ClassVar, override
 
 from minik8s.apimachinery import meta, selectors, v1
 from minik8s.apimachinery.selectors import Selector
@@ -134,6 +134,7 @@ class ReplicaSetController(BaseController):
     def selector(self, owner: v1.ReplicaSet) -> Selector:
         return selector_of(owner)
 
+    @override
     async def reconcile(self, key: str) -> None:
         owner = self.sets.get(key)
         if owner is None:
@@ -246,6 +247,7 @@ class ReplicationManager(ReplicaSetController):
     kind = "ReplicationController"
     plural = "replicationcontrollers"
 
+    @override
     def selector(self, owner: v1.ReplicaSet) -> Selector:
         """Return the ReplicationController's equality selector; an empty one matches nothing."""
         match_labels = owner["spec"].get("selector")

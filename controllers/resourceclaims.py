@@ -2,7 +2,7 @@
 ``pkg/controller/resourceclaim``.
 """
 
-from typing import Any
+from typing import Any, override
 
 from minik8s.api import resourceclaims
 from minik8s.api.pod import is_terminal
@@ -95,6 +95,7 @@ class ResourceClaimController(BaseController):
         for pod in self.pods.by_index("claim template", meta.key(template)):
             self._pod_changed(pod)
 
+    @override
     async def reconcile(self, key: str) -> None:
         if key.startswith(_POD_KEY_PREFIX):
             pod = self.pods.get(key.removeprefix(_POD_KEY_PREFIX))

@@ -7,6 +7,7 @@ unchanged for a second; otherwise it would undo admission's increase for an obje
 
 import asyncio
 import logging
+from typing import override
 
 from minik8s.api.podresources import Amounts
 from minik8s.api.resourcequota import DEVICES_OF_CLASS, IGNORED, Evaluator, evaluators, total
@@ -144,11 +145,13 @@ class ResourceQuotaController(BaseController):
 
     # --- sync
 
+    @override
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
             self._group = group
             await super().run()
 
+    @override
     async def reconcile(self, key: str) -> None:
         quota = self.quotas.get(key)
         if quota is None:

@@ -4,6 +4,7 @@ Upstream: ``rootcacertpublisher``.
 """
 
 from pathlib import Path
+from typing import override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -34,6 +35,7 @@ class RootCACertPublisher(BaseController):
     def _config_map_changed(self, config_map: Object) -> None:
         self.queue.add(meta.namespace(config_map))
 
+    @override
     async def reconcile(self, key: str) -> None:
         namespace = self.namespaces.get(key)
         if namespace is None or is_terminating(namespace):

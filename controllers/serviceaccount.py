@@ -1,6 +1,7 @@
 """Creates the ServiceAccount ``default`` in every namespace. Upstream: ``pkg/controller/serviceaccount``."""
 
 from collections.abc import Awaitable
+from typing import override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -23,6 +24,7 @@ class ServiceAccountsController(BaseController):
     def _changed(self, namespace: Object) -> None:
         self.queue.add(meta.name(namespace))
 
+    @override
     async def reconcile(self, key: str) -> None:
         namespace = self.namespaces.get(key)
         if namespace is None or is_terminating(namespace) or self.accounts.get(f"{key}/default"):

@@ -6,7 +6,7 @@ These are the legacy non-expiring tokens: a user creates the Secret and names th
 
 import base64
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -39,6 +39,7 @@ class TokensController(BaseController):
         for secret in self.secrets.by_index("account", meta.key(account)):
             self.queue.add(meta.key(secret))
 
+    @override
     async def reconcile(self, key: str) -> None:
         secret = self.secrets.get(key)
         if secret is None or meta.is_deleting(secret):

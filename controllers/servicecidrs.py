@@ -4,6 +4,7 @@ Upstream: ``pkg/controller/servicecidrs``.
 """
 
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+from typing import override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -38,6 +39,7 @@ class ServiceCIDRController(BaseController):
         self.addresses = self.client.resource("networking.k8s.io/v1", "ipaddresses")
         self.cidrs.on_any(lambda cidr: self.queue.add(meta.name(cidr)))
 
+    @override
     async def reconcile(self, key: str) -> None:
         cidr = self.cidrs.get(key)
         if cidr is None:

@@ -6,7 +6,7 @@ run in sequence. A CRD's status reports the progress and, at the end, only the r
 """
 
 import logging
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -58,6 +58,7 @@ class StorageVersionMigrator(BaseController):
         self.definitions = self.client.resource("apiextensions.k8s.io/v1", "customresourcedefinitions")
         self.migrations.on_any(lambda migration: self.queue.add(resource_of(migration)))
 
+    @override
     async def reconcile(self, key: str) -> None:
         migration = next_of([candidate for candidate in self.migrations.list() if resource_of(candidate) == key])
         if migration is None:

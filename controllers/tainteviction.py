@@ -5,6 +5,8 @@ A pod's toleration period starts when the controller first sees it on the tainte
 cancelled but not changed: a Node that flaps between not ready and unreachable does not keep its pods for ever.
 """
 
+from typing import override
+
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.util import pods
@@ -61,6 +63,7 @@ class TaintEvictionController(BaseController):
     def _pod_deleted(self, pod: v1.Pod) -> None:
         self._deadlines.pop(meta.key(pod), None)
 
+    @override
     async def reconcile(self, key: str) -> None:
         pod = self.pods.get(key)
         node = self.nodes.get(pods.node_name(pod)) if pod is not None else None

@@ -1,5 +1,7 @@
 """Deletes finished Jobs after ``ttlSecondsAfterFinished``. Upstream: ``pkg/controller/ttlafterfinished``."""
 
+from typing import override
+
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
@@ -32,6 +34,7 @@ class TTLAfterFinishedController(BaseController):
         if not meta.is_deleting(job) and expires(job) is not None:
             self.queue.add(meta.key(job))
 
+    @override
     async def reconcile(self, key: str) -> None:
         job = self.jobs.get(key)
         expires_at = expires(job) if job is not None else None

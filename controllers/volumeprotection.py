@@ -3,6 +3,7 @@ claim's ``Unused`` condition. Upstream: ``pvcprotection``, ``pvprotection`` and 
 """
 
 import logging
+from typing import override
 
 from minik8s.api.pod import is_terminal
 from minik8s.api.resourcequota import attributes_classes
@@ -76,6 +77,7 @@ class PVCProtectionController(BaseController):
             if claim is not None:
                 self.queue.add(meta.key(claim))
 
+    @override
     async def reconcile(self, key: str) -> None:
         claim = self.claims.get(key)
         if claim is None:
@@ -129,6 +131,7 @@ class PVProtectionController(BaseController):
         if meta.is_deleting(volume) or not has_finalizer(volume, VOLUME_FINALIZER):
             self.queue.add(meta.key(volume))
 
+    @override
     async def reconcile(self, key: str) -> None:
         volume = self.volumes.get(key)
         if volume is None:
@@ -158,6 +161,7 @@ class VACProtectionController(BaseController):
         for attributes_class in filter(meta.is_deleting, self.classes.list()):
             self.queue.add(meta.key(attributes_class))
 
+    @override
     async def reconcile(self, key: str) -> None:
         attributes_class = self.classes.get(key)
         if attributes_class is None:

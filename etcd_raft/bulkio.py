@@ -9,7 +9,7 @@ import logging
 import os
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from minik8s.etcd_raft import environment
 from minik8s.util.host import system
@@ -26,6 +26,7 @@ _deleter = ThreadPoolExecutor(1, thread_name_prefix="delete")
 class _SyncingFile(io.FileIO):
     _unsynced = 0
 
+    @override
     def write(self, data: Any) -> int:
         written = super().write(data)
         self._unsynced += written

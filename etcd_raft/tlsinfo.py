@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from minik8s.net.tls.tlsfiles import TlsFiles
 
-Context = Callable[[], ssl.SSLContext]
+type Context = Callable[[], ssl.SSLContext]
 _VERSIONS = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
 
 

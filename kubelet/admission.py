@@ -12,7 +12,7 @@ from minik8s.apimachinery import quantity, v1
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import pod_requests
 
-Rejection = tuple[str, str]  # reason, message
+type Rejection = tuple[str, str]  # reason, message
 _FIRST_RESOURCES = ("cpu", "memory", "ephemeral-storage")  # the order in which a shortage is reported
 
 

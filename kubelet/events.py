@@ -5,9 +5,9 @@ from collections.abc import Callable
 from minik8s.apimachinery.meta import Object
 
 #: ``(object, type, reason, message, *, field_path="")``; the kubelet passes ``EventRecorder.event``.
-RecordEvent = Callable[..., None]
+type RecordEvent = Callable[..., None]
 #: ``(type, reason, message)``, for an event about the node.
-RecordNodeEvent = Callable[[str, str, str], None]
+type RecordNodeEvent = Callable[[str, str, str], None]
 
 
 def node_reference(name: str) -> Object:

@@ -14,7 +14,7 @@ _CONTAINER_TYPES = {
     "ephemeralContainerStatuses": "ephemeral_container",
 }
 #: A container's type, exit code and reason.
-_Termination = tuple[str, int, str]
+type _Termination = tuple[str, int, str]
 
 
 class Operations:

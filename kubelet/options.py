@@ -6,7 +6,7 @@ import socket
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, Self, override
 
 from minik8s.apimachinery import names, quantity, v1
 from minik8s.componentbase.flags import flag, parse, parts, period, several
@@ -325,6 +325,7 @@ class Options(Connecting, TlsOptions, Logging):
     #: The fields whose flags were set.
     given: frozenset[str] = frozenset()
 
+    @override
     def __post_init__(self) -> None:
         super().__post_init__()
         if bool(self.tls_cert_file) != bool(self.tls_private_key_file):

@@ -13,7 +13,7 @@ from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import Client, Informer
 from minik8s.kubelet.container import spec
 
-Reference = tuple[str, str, str]  # kind, namespace, name
+type Reference = tuple[str, str, str]  # kind, namespace, name
 
 log = logging.getLogger(__name__)
 

@@ -34,7 +34,7 @@ class Endpoint:
         return f"[{self.ip}]:{self.port}" if ":" in self.ip else f"{self.ip}:{self.port}"
 
 
-PortKey = tuple[str, str]  # (port name, protocol)
+type PortKey = tuple[str, str]  # (port name, protocol)
 
 
 def slice_endpoints(endpoint_slice: v1.EndpointSlice, node_name: str, family: int = 4) -> dict[PortKey, list[Endpoint]]:

@@ -11,7 +11,7 @@ import logging
 import os
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 from urllib.parse import urlsplit
 
 from minik8s.net import resolvconf
@@ -34,7 +34,7 @@ _DEFAULT_PORTS = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}
 _LOCALHOST = ("127.0.0.1", "::1")
 
 #: Where to listen on the node, and the machine's addresses to try on the same port.
-Listeners = dict[tuple[str, int], tuple[str, ...]]
+type Listeners = dict[tuple[str, int], tuple[str, ...]]
 
 
 def loopback_proxies(environ: Mapping[str, str]) -> Listeners:
@@ -87,6 +87,7 @@ class _DnsRelay(asyncio.DatagramProtocol):
         for task in self._queries:
             task.cancel()
 
+    @override
     def datagram_received(self, data: bytes, addr: Any) -> None:
         if len(self._queries) < _MAX_QUERIES:
             task = asyncio.create_task(self._relay(data, addr))

@@ -8,7 +8,7 @@ from minik8s.proxy.endpoint import Endpoint, PortKey, merged, slice_endpoints
 from minik8s.proxy.service import ServicePort, service_ports
 
 SERVICE_NAME_LABEL = "kubernetes.io/service-name"
-PortId = tuple[str, str]  # (namespace/name:port, protocol)
+type PortId = tuple[str, str]  # (namespace/name:port, protocol)
 
 
 class ChangeTracker:

@@ -9,7 +9,7 @@ import orjson
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.selectors import Selector, from_label_selector
 
-NamespaceLabels = Mapping[str, Mapping[str, str]]
+type NamespaceLabels = Mapping[str, Mapping[str, str]]
 
 
 class Labelled(Protocol):

@@ -6,7 +6,7 @@ The allocator is :mod:`scheduler.plugins.devices`.
 import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.api import resourceclaims
 from minik8s.api.resourceclaims import DeviceId
@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 _MAX_ATTEMPTS = 5
 
 #: Amounts of a device's capacities, by name.
-Amounts = dict[str, Quantity]
+type Amounts = dict[str, Quantity]
 
 
 class Devices(LazyInformers):
@@ -59,9 +59,11 @@ class Devices(LazyInformers):
 
     # --- state
 
+    @override
     def needed(self, pod: PodInfo) -> bool:
         return bool(pod.spec.get("resourceClaims"))
 
+    @override
     def holds(self, pod: PodInfo, queue: Callable[[PodInfo], None], news: EventHandler) -> bool:
         """Return whether the pod must be kept out of the scheduling queue until the DRA informers have synced, or until
         its claims have been created from their templates. The arguments are as for `LazyInformers.holds`.
@@ -77,6 +79,7 @@ class Devices(LazyInformers):
     def claim(self, key: str) -> Object | None:
         return self._written.get(key) or self._claims.get(key)
 
+    @override
     def seen(self, event: ClusterEvent, old: Object | None, new: Object | None) -> None:
         if event is ClusterEvent.DEVICE_SLICE:
             self.epoch += 1

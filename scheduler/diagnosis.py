@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from typing import override
 
 from minik8s.api import nodeverdicts
 from minik8s.scheduler.framework.interface import Rejection
@@ -61,6 +62,7 @@ class FitError(Exception):
             grouped.setdefault(unfiltered if rejection is None else tuple(rejection.reasons), []).append(name)
         return {nodeverdicts.ANNOTATION: nodeverdicts.encode(grouped)} if grouped else {}
 
+    @override
     def __str__(self) -> str:
         if not self.total:
             return "no nodes available to schedule pods"

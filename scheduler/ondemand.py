@@ -10,7 +10,7 @@ from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.scheduler.framework.event import ClusterEvent
 from minik8s.scheduler.framework.pod import PodInfo
 
-EventHandler = Callable[[ClusterEvent, Any, Any], None]
+type EventHandler = Callable[[ClusterEvent, Any, Any], None]
 
 
 class LazyInformers:

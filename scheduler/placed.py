@@ -8,7 +8,7 @@ from minik8s.scheduler.affinity import PodAffinityTerm
 from minik8s.scheduler.framework.pod import PodInfo
 
 #: Pods by the name of their node.
-ByNode = Mapping[str, Sequence[PodInfo]]
+type ByNode = Mapping[str, Sequence[PodInfo]]
 
 
 class Topology(NamedTuple):

@@ -4,6 +4,7 @@ CPU is in millicores, everything else in its base unit (bytes or counts).
 """
 
 from collections.abc import Mapping
+from typing import override
 
 from minik8s.api.podresources import add, aggregate_resources, raise_to, whole_amounts
 from minik8s.apimachinery import v1
@@ -34,6 +35,7 @@ class Requests:
         self.nonzero_cpu = with_defaults["cpu"]
         self.nonzero_memory = with_defaults["memory"]
 
+    @override
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Requests) and all(
             getattr(self, field) == getattr(other, field) for field in self.__slots__
@@ -96,6 +98,7 @@ class Allocatable:
         self.pods = amounts.pop("pods", 0)
         self.extended = amounts
 
+    @override
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Allocatable) and all(
             getattr(self, field) == getattr(other, field) for field in self.__slots__

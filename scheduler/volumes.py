@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from typing import override
 
 from minik8s.api import volumes
 from minik8s.apimachinery import meta
@@ -47,9 +48,11 @@ class Storage(LazyInformers):
         #: Claims that are being bound, by key: the chosen node, and the volume ("" if it is to be provisioned).
         self.assumed: dict[str, tuple[str, str]] = {}
 
+    @override
     def needed(self, pod: PodInfo) -> bool:
         return bool(volumes.claims_of(pod.pod))
 
+    @override
     def seen(self, event: ClusterEvent, old: Object | None, new: Object | None) -> None:
         for changed in filter(None, (old, new)):
             for waiting in self._waiting.get(_claim_key(event, changed), ()):

@@ -48,6 +48,12 @@ def is_multiple_assignment(node: ast.Assign) -> bool:
     return len(node.targets) > 1 or (isinstance(node.targets[0], ast.Tuple) and is_tuple_literal(node.value))
 
 
+def is_implicit_alias(node: ast.Assign) -> bool:
+    """Whether this is like ``Key = tuple[str, str]``, which ruff takes for a value. pydantic's types stay values."""
+    generic = r"_?[A-Z]\w* = (Callable|Iterable|Mapping|Sequence|dict|list|set|tuple)\[(?!.*Annotated)"
+    return isinstance(node.value, ast.Subscript) and re.match(generic, ast.unparse(node)) is not None
+
+
 def imports_foreign_private_name(node: ast.Import | ast.ImportFrom) -> bool:
     """Whether a statement imports another module's private name."""
     prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
@@ -63,6 +69,8 @@ def layout_violations(source: str, folder: str) -> Iterator[tuple[int, str]]:
         match node:
             case ast.Assign() if is_multiple_assignment(node):
                 yield node.lineno, "write one assignment a line"
+            case ast.Assign() if is_implicit_alias(node):
+                yield node.lineno, "write an alias as a type statement"
             case ast.IfExp() if sum(isinstance(inner, ast.IfExp) for inner in ast.walk(node)) > 1:
                 yield node.lineno, "replace the nested conditional expression with if statements"
             case ast.BoolOp(values=[ast.Name(), ast.Attribute(value=ast.Call(), attr="__name__")]):
@@ -132,6 +140,8 @@ def test_trees_are_removed_in_one_way():
     [
         ("a, b = 1, 2", 1),
         ("a = b = 1", 1),
+        ("Key = tuple[str, str]", 1),
+        ("type Key = tuple[str, str]", 0),
         ("error or type(error).__name__", 1),
         ("a, b = (1, 2) if c else (3, 4)", 1),
         ("a = 1 if b else f(2 if c else 3)", 1),

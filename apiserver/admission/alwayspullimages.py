@@ -1,5 +1,7 @@
 """The AlwaysPullImages plugin: keeps pods from using a node's cached private image without credentials for it."""
 
+from typing import override
+
 from minik8s.api.poddefaults import containers_of
 from minik8s.apimachinery import v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -8,6 +10,7 @@ from minik8s.apiserver.admission.chain import Attributes, Plugin
 class AlwaysPullImages(Plugin):
     """Sets ``imagePullPolicy: Always`` for a pod's new images, so that the registry checks the pod's credentials."""
 
+    @override
     async def admit(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return

@@ -5,7 +5,7 @@ Upstream: ``plugin/pkg/admission/certificates``.
 """
 
 from base64 import b64decode
-from typing import Any, Final
+from typing import Any, Final, override
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import forbidden_field, invalid, quote
@@ -28,6 +28,7 @@ class CertificateRequestor(Plugin):
     resources = frozenset({_REQUESTS})
     handles = frozenset({"CREATE"})
 
+    @override
     async def admit(self, attributes: Attributes[v1.CertificateSigningRequest]) -> None:
         if attributes.resource_path != _REQUESTS or attributes.obj is None:
             return
@@ -57,6 +58,7 @@ class _SignerAuthorization(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
+    @override
     async def validate(self, attributes: Attributes[v1.CertificateSigningRequest]) -> None:
         if attributes.resource_path != f"{_REQUESTS}/{self.subresource}" or not self.concerned(attributes):
             return
@@ -83,6 +85,7 @@ class CertificateSigning(_SignerAuthorization):
     refusal = "sign"
     subresource = "status"
 
+    @override
     def concerned(self, attributes: Attributes[v1.CertificateSigningRequest]) -> bool:
         """Return whether the certificate or the conditions changed; other status fields need no permission on the
         signer.
@@ -112,6 +115,7 @@ class ClusterTrustBundleAttest(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
+    @override
     async def validate(self, attributes: Attributes[v1.ClusterTrustBundle]) -> None:
         if attributes.resource_path != "clustertrustbundles" or attributes.obj is None:
             return
@@ -129,6 +133,7 @@ class PodCertificateSigning(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
+    @override
     async def validate(self, attributes: Attributes[v1.PodCertificateRequest]) -> None:
         if attributes.resource_path != "podcertificaterequests/status":
             return
@@ -149,6 +154,7 @@ class CertificateSubjectRestriction(Plugin):
     resources = frozenset({_REQUESTS})
     handles = frozenset({"CREATE"})
 
+    @override
     async def validate(self, attributes: Attributes[v1.CertificateSigningRequest]) -> None:
         if attributes.resource_path != _REQUESTS or attributes.obj is None:
             return

@@ -91,9 +91,9 @@ class Plugin:
 
 
 #: A plugin's bound ``admit`` or ``validate`` method.
-Step = Callable[[Attributes], Awaitable[None]]
+type Step = Callable[[Attributes], Awaitable[None]]
 #: Given a phase's steps and whether they mutate, returns a context that lasts for the phase and yields the steps.
-_PhaseObserver = Callable[[Sequence[Step], bool], AbstractContextManager[Sequence[Step]]]
+type _PhaseObserver = Callable[[Sequence[Step], bool], AbstractContextManager[Sequence[Step]]]
 _OPERATIONS = ("CREATE", "UPDATE", "DELETE", "CONNECT")
 
 

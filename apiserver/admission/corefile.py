@@ -4,6 +4,8 @@ Scripts for kind and kubeadm apply that ConfigMap to change the cluster's DNS. T
 or an add-on that brings a CoreDNS of its own labels it.
 """
 
+from typing import override
+
 from minik8s.apimachinery import meta, v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
@@ -23,6 +25,7 @@ class RefuseUnreadCorefile(Plugin):
     def __init__(self, services: Lister[v1.Service]) -> None:
         self._services = services
 
+    @override
     async def validate(self, attributes: Attributes[v1.ConfigMap]) -> None:
         config_map = attributes.obj
         if config_map is None or meta.key(config_map) != "kube-system/coredns" or meta.labels(config_map):

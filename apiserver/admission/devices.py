@@ -3,7 +3,7 @@ status.
 """
 
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid
@@ -28,6 +28,7 @@ class AdminAccess(Plugin):
     def __init__(self, namespaces: Lister[v1.Namespace]) -> None:
         self._namespaces = namespaces
 
+    @override
     async def validate(self, attributes: Attributes[Any]) -> None:
         if attributes.resource.group != _GROUP or attributes.obj is None:
             return
@@ -73,6 +74,7 @@ class ClaimStatus(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
+    @override
     async def validate(self, attributes: Attributes[v1.ResourceClaim]) -> None:
         if attributes.resource_path != f"{_CLAIMS}/status" or attributes.resource.group != _GROUP:
             return

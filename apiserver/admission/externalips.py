@@ -4,6 +4,8 @@ A Service with an external IP intercepts all traffic from nodes and pods to that
 off or rejects every user. Unless the admission flags name it, a minik8s cluster exempts its administrators.
 """
 
+from typing import override
+
 from minik8s.apimachinery import v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action
@@ -22,6 +24,7 @@ class DenyServiceExternalIPs(Plugin):
     def __init__(self, authorizer: Authorizer | None = None) -> None:
         self._authorizer = authorizer
 
+    @override
     async def validate(self, attributes: Attributes[v1.Service]) -> None:
         if attributes.resource.group or attributes.resource_path != "services":
             return

@@ -1,5 +1,7 @@
 """The ImagePolicyWebhook plugin: has an external server review each pod's images."""
 
+from typing import override
+
 import orjson
 
 from minik8s.apimachinery import v1
@@ -38,6 +40,7 @@ class ImagePolicyWebhook(Plugin):
         self._webhook = GenericWebhook(f"{_NAME}: kubeConfigFile", settings["kubeConfigFile"], backoff=backoff)
         self._cache: dict[bytes, tuple[float, ReadOnlyObject]] = {}
 
+    @override
     async def validate(self, attributes: Attributes[v1.Pod]) -> None:
         pod = attributes.obj
         if pod is None or attributes.resource_path not in _CONTAINERS:

@@ -1,5 +1,7 @@
 """The DefaultIngressClass plugin: sets the default IngressClass on an Ingress that names none."""
 
+from typing import override
+
 from minik8s.api.classes import newest
 from minik8s.apimachinery import v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -21,6 +23,7 @@ class DefaultIngressClass(Plugin):
     def __init__(self, classes: Lister[v1.IngressClass]) -> None:
         self._classes = classes
 
+    @override
     async def admit(self, attributes: Attributes[v1.Ingress]) -> None:
         resource = attributes.resource
         if (resource.group, attributes.resource_path) != ("networking.k8s.io", "ingresses") or attributes.obj is None:

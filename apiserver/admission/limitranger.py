@@ -4,7 +4,7 @@ bounds.
 Upstream: ``plugin/pkg/admission/limitranger``.
 """
 
-from typing import Any, Literal
+from typing import Any, Literal, override
 
 from minik8s.api.podresources import pod_limits, pod_requests
 from minik8s.apimachinery import errors, meta, quantity, v1
@@ -12,7 +12,7 @@ from minik8s.apimachinery.quantity import Quantity
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 
-Amounts = dict[str, str]
+type Amounts = dict[str, str]
 ANNOTATION = "kubernetes.io/limit-ranger"
 
 
@@ -22,6 +22,7 @@ class LimitRanger(Plugin):
     def __init__(self, limit_ranges: Lister[v1.LimitRange]) -> None:
         self._limit_ranges = limit_ranges
 
+    @override
     async def admit(self, attributes: Attributes[Any]) -> None:
         if not _applies(attributes) or attributes.resource.plural != "pods":
             return
@@ -29,6 +30,7 @@ class LimitRanger(Plugin):
             assert attributes.obj is not None, "an object is created or updated"
             apply_defaults(attributes.obj, limit_range)
 
+    @override
     async def validate(self, attributes: Attributes[Any]) -> None:
         if not _applies(attributes):
             return

@@ -6,6 +6,7 @@ its pods have such addresses. The API server writes the endpoints of the Service
 
 import ipaddress
 from collections.abc import Iterator
+from typing import override
 
 from minik8s.apimachinery import errors, v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -33,6 +34,7 @@ class RefuseLoopbackEndpoints(Plugin):
         # A cluster whose API server is on loopback has no DNS, and so no such name.
         self._refusal = _REFUSAL if is_loopback(advertise_address) else _REFUSAL + _HINT
 
+    @override
     async def validate(self, attributes: Attributes[v1.Endpoints | v1.EndpointSlice]) -> None:
         if attributes.resource.group not in ("", "discovery.k8s.io"):
             return

@@ -12,7 +12,7 @@ from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.apiserver.admission.chain import Attributes
 
 #: Returns the labels of the named namespace, or raises 404.
-LabelsOf = Callable[[str], Awaitable[Mapping[str, str]]]
+type LabelsOf = Callable[[str], Awaitable[Mapping[str, str]]]
 
 _ADMISSION_KINDS = frozenset(
     f"{mode}{suffix}"

@@ -4,6 +4,8 @@ system namespaces.
 Upstream: ``k8s.io/apiserver/pkg/admission/plugin/namespace/lifecycle``.
 """
 
+from typing import override
+
 from minik8s.apimachinery import errors, resources
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.cacher import Cacher
@@ -25,6 +27,7 @@ class NamespaceLifecycle(Plugin):
         self._store = store
         self._deleted: dict[str, float] = {}  # name -> time until which the cache is bypassed
 
+    @override
     async def admit(self, attributes: Attributes) -> None:
         # This plugin runs early: the namespace must exist before other plugins inspect the object.
         if attributes.operation == "DELETE":

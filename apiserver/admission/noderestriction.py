@@ -7,7 +7,7 @@ the node authorizer. Upstream: ``plugin/pkg/admission/noderestriction``.
 
 from base64 import b64decode
 from collections.abc import Iterator
-from typing import Any, Final, cast
+from typing import Any, Final, cast, override
 
 from minik8s.api import hollow
 from minik8s.api.staticpods import referenced_resource
@@ -48,6 +48,7 @@ class NodeRestriction(Plugin):
     def __init__(self, context: Context) -> None:
         self._context = context
 
+    @override
     async def admit(self, attributes: Attributes[Any]) -> None:
         user = attributes.user
         if node := node_name(user):

@@ -1,5 +1,7 @@
 """The OwnerReferencesPermissionEnforcement plugin. Upstream: ``plugin/pkg/admission/gc``."""
 
+from typing import override
+
 from minik8s.apimachinery import resources, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -19,6 +21,7 @@ class OwnerReferencesPermissionEnforcement(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
+    @override
     async def validate(self, attributes: Attributes[ReadOnlyObject]) -> None:
         owners = _owners(attributes.obj)
         old_owners = _owners(attributes.old)

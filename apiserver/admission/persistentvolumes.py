@@ -4,6 +4,8 @@ checks.
 Upstream: ``plugin/pkg/admission/storage``.
 """
 
+from typing import override
+
 from minik8s.api.classes import default_storage_class
 from minik8s.apimachinery import quantity, v1
 from minik8s.apimachinery.meta import ReadOnlyObject
@@ -30,6 +32,7 @@ class DefaultStorageClass(Plugin):
     def __init__(self, classes: Lister[v1.StorageClass]) -> None:
         self._classes = classes
 
+    @override
     async def admit(self, attributes: Attributes[v1.PersistentVolumeClaim]) -> None:
         if attributes.resource_path != "persistentvolumeclaims" or attributes.obj is None:
             return
@@ -46,6 +49,7 @@ class StorageObjectInUseProtection(Plugin):
     resources = frozenset(FINALIZERS)
     handles = frozenset({"CREATE"})
 
+    @override
     async def admit(self, attributes: Attributes[ReadOnlyObject]) -> None:
         finalizer = FINALIZERS.get(attributes.resource_path)
         if finalizer is None or attributes.obj is None:
@@ -64,6 +68,7 @@ class PersistentVolumeClaimResize(Plugin):
     def __init__(self, classes: Lister[v1.StorageClass]) -> None:
         self._classes = classes
 
+    @override
     async def validate(self, attributes: Attributes[v1.PersistentVolumeClaim]) -> None:
         new = attributes.obj
         old = attributes.old

@@ -1,5 +1,7 @@
 """The PodResizeValidator plugin: refuses a resize that the pod's node could never grant."""
 
+from typing import override
+
 from minik8s.api import podresources
 from minik8s.apimachinery import meta, quantity, v1
 from minik8s.apimachinery.errors import StatusError, quote
@@ -16,6 +18,7 @@ class PodResizeValidator(Plugin):
     def __init__(self, nodes: Lister[v1.Node]) -> None:
         self._nodes = nodes
 
+    @override
     async def validate(self, attributes: Attributes[v1.Pod]) -> None:
         pod = attributes.obj
         if attributes.subresource != "resize" or attributes.resource.group or pod is None or attributes.old is None:

@@ -7,7 +7,7 @@ they may still be changed. The checks are in ``podstandards``. Upstream: ``k8s.i
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple, cast, override
 
 from minik8s.apimachinery import errors, meta, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, quote
@@ -46,6 +46,7 @@ class Standard(NamedTuple):
     level: str
     minor: int | None
 
+    @override
     def __str__(self) -> str:
         version = "latest" if self.minor is None else f"v1.{self.minor}"
         return f"{self.level}:{version}"
@@ -147,6 +148,7 @@ class PodSecurity(Plugin):
         self._pods = pods
         self._settings = configured or Settings()
 
+    @override
     async def validate(self, attributes: Attributes[Any]) -> None:
         resource = attributes.resource
         if (resource.group, resource.plural) == ("", "namespaces"):

@@ -7,7 +7,7 @@ because people search for them. Upstream: ``k8s.io/pod-security-admission/policy
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, override
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import quote
@@ -17,11 +17,12 @@ class Violation(NamedTuple):
     reason: str
     detail: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.reason} ({self.detail})" if self.detail else self.reason
 
 
-CheckPod = Callable[[v1.ObjectMeta, v1.PodSpec], Violation | None]
+type CheckPod = Callable[[v1.ObjectMeta, v1.PodSpec], Violation | None]
 
 
 class Version(NamedTuple):

@@ -1,6 +1,6 @@
 """The Priority plugin: sets a pod's ``priority`` from its PriorityClass, else from the default class, else to zero."""
 
-from typing import cast
+from typing import cast, override
 
 from minik8s.apimachinery import v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -16,6 +16,7 @@ class Priority(Plugin):
     def __init__(self, context: Context) -> None:
         self._context = context
 
+    @override
     async def admit(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return
@@ -43,6 +44,7 @@ class Priority(Plugin):
         spec["priority"] = value
         spec["preemptionPolicy"] = policy
 
+    @override
     async def validate(self, attributes: Attributes[v1.PriorityClass]) -> None:
         """Reject a second PriorityClass with ``globalDefault``."""
         if attributes.resource_path != "priorityclasses" or not (attributes.obj or {}).get("globalDefault"):

@@ -9,7 +9,7 @@ resource quota controller refunds the charge for an object whose write fails lat
 
 import asyncio
 from collections.abc import Iterable
-from typing import cast
+from typing import cast, override
 
 from minik8s.api.podresources import Amounts
 from minik8s.api.resourcequota import IGNORED, Evaluator, evaluators, in_all_scopes, scope_selectors
@@ -68,6 +68,7 @@ class ResourceQuota(Plugin):
         self._last_written: dict[str, v1.ResourceQuota] = {}
         endpoint.cache.listeners.append(self._on_cache_change)
 
+    @override
     async def validate(self, attributes: Attributes[ReadOnlyObject]) -> None:
         namespace = attributes.namespace
         resource = attributes.resource

@@ -1,7 +1,7 @@
 """The RuntimeClass plugin: copies the overhead and scheduling constraints of a pod's RuntimeClass into the pod."""
 
 from math import inf
-from typing import cast
+from typing import cast, override
 
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.equality import semantic_equal
@@ -25,6 +25,7 @@ class RuntimeClasses(Plugin):
         self._endpoint = endpoint
         self._classes = classes
 
+    @override
     async def admit(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return
@@ -42,6 +43,7 @@ class RuntimeClasses(Plugin):
         if scheduling := runtime_class.get("scheduling"):
             await sliced(_merge_scheduling, attributes, spec, scheduling)
 
+    @override
     async def validate(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return

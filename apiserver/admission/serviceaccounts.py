@@ -5,7 +5,7 @@ Upstream: ``plugin/pkg/admission/serviceaccount``.
 
 import asyncio
 from collections.abc import Iterator
-from typing import cast
+from typing import cast, override
 
 from minik8s.api.poddefaults import token_projection
 from minik8s.apimachinery import errors, meta, v1
@@ -28,6 +28,7 @@ class ServiceAccounts(Plugin):
     def __init__(self, context: Context) -> None:
         self._context = context
 
+    @override
     async def admit(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.operation != "CREATE" or attributes.obj is None:
             return
@@ -45,6 +46,7 @@ class ServiceAccounts(Plugin):
         if not spec.get("imagePullSecrets") and account.get("imagePullSecrets"):
             spec["imagePullSecrets"] = account["imagePullSecrets"]
 
+    @override
     async def validate(self, attributes: Attributes[v1.Pod]) -> None:
         created = attributes.resource_path == "pods" and attributes.operation == "CREATE"
         if attributes.obj is None or not (created or attributes.resource_path == "pods/ephemeralcontainers"):

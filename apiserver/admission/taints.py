@@ -2,6 +2,8 @@
 minutes.
 """
 
+from typing import override
+
 from minik8s.apimachinery import v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 
@@ -16,6 +18,7 @@ class TaintNodesByCondition(Plugin):
     resources = frozenset({"nodes"})
     handles = frozenset({"CREATE"})
 
+    @override
     async def admit(self, attributes: Attributes[v1.Node]) -> None:
         if attributes.resource_path != "nodes" or attributes.obj is None:
             return
@@ -30,6 +33,7 @@ class DefaultTolerationSeconds(Plugin):
     resources = frozenset({"pods"})
     handles = frozenset({"CREATE", "UPDATE"})
 
+    @override
     async def admit(self, attributes: Attributes[v1.Pod]) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return

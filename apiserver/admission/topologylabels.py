@@ -2,7 +2,7 @@
 (KEP-4742).
 """
 
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -18,6 +18,7 @@ class PodTopologyLabels(Plugin):
     def __init__(self, nodes: Lister[v1.Node]) -> None:
         self._nodes = nodes
 
+    @override
     async def admit(self, attributes: Attributes[Any]) -> None:
         if attributes.obj is None:
             return

@@ -4,6 +4,8 @@ They do not forward SCTP. They also connect to a pod from their own address, so 
 ``externalTrafficPolicy: Local`` promises.
 """
 
+from typing import override
+
 from minik8s.apimachinery import meta, v1
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 
@@ -22,6 +24,7 @@ class RefuseKernelOnlyServices(Plugin):
     handles = frozenset({"CREATE", "UPDATE"})
     resources = frozenset({"services"})
 
+    @override
     async def validate(self, attributes: Attributes[v1.Service]) -> None:
         if attributes.resource.group:
             return

@@ -1,6 +1,6 @@
 """The CEL expressions of an ``AuthenticationConfiguration``, over a token's ``claims`` or the resulting ``user``."""
 
-from typing import Any, Final
+from typing import Any, Final, override
 
 from minik8s.apimachinery.cel import Budget, CompileError, Program
 from minik8s.apimachinery.cel.escaping import unescape
@@ -33,6 +33,7 @@ class Expression:
         if is_rule and self._program.type != BOOL:
             raise CompileError("must evaluate to bool")
 
+    @override
     def __str__(self) -> str:
         return self._program.expression
 
@@ -51,9 +52,11 @@ class Expression:
 class _EscapedKeys(dict[str, Any]):
     """A map in which the key ``a-b`` is also found as ``a__dash__b``."""
 
+    @override
     def __getitem__(self, key: Any) -> Any:
         return super().__getitem__(unescape(key) if isinstance(key, str) else key)
 
+    @override
     def __contains__(self, key: object) -> bool:
         return super().__contains__(unescape(key) if isinstance(key, str) else key)
 

@@ -3,7 +3,7 @@
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any, Protocol, override
 
 ANONYMOUS = "system:anonymous"
 AUTHENTICATED_GROUP = "system:authenticated"
@@ -37,12 +37,13 @@ class User:
             info["extra"] = {key: list(values) for key, values in self.extra.items()}
         return info
 
+    @override
     def __repr__(self) -> str:
         return f"User({self.name!r}, {self.groups!r})"
 
 
 #: A user and the token's audiences. No audiences means that the token is for the API server.
-Identity = tuple[User, Sequence[str]]
+type Identity = tuple[User, Sequence[str]]
 
 
 class TokenAuthenticator(Protocol):

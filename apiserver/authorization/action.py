@@ -15,7 +15,7 @@ _WRITES = {"PUT": "update", "PATCH": "patch"}
 _WITH_SELECTOR = frozenset(("list", "watch", "deletecollection"))
 
 #: Whether an action is allowed, and the reason.
-Decision = tuple[bool, str]
+type Decision = tuple[bool, str]
 DENIED: Decision = (False, "")
 
 

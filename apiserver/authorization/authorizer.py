@@ -8,7 +8,7 @@ An ``Action`` is a verb on a resource or on a path. A ``Decision`` is the pair `
 
 from collections.abc import Callable, Hashable, Iterator
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 from minik8s.apimachinery import errors, v1
 from minik8s.apimachinery.resources import lookup
@@ -239,10 +239,12 @@ class _CachedPodGraph(PodGraph):
         else:
             self._decoded.pop(change.key, None)
 
+    @override
     def runs(self, node: str, namespace: str, name: str) -> bool:
         entry = self._cache.get(f"{namespace}/{name}")
         return entry is not None and self._cache.attributes(entry).fields[NODE_NAME] == node
 
+    @override
     def references(self, node: str, load: Any) -> Iterator[tuple[str, References]]:
         for entry in self._cache.entries("", (NODE_NAME, node)):
             if entry.key not in self._decoded:

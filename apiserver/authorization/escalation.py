@@ -7,7 +7,7 @@ Upstream: the ``policybased`` storage in ``pkg/registry/rbac``.
 """
 
 from collections.abc import Iterable
-from typing import cast
+from typing import cast, override
 
 from minik8s.apimachinery import errors, v1
 from minik8s.apimachinery.errors import quote
@@ -35,6 +35,7 @@ class Escalation(Plugin):
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
+    @override
     async def admit(self, attributes: Attributes) -> None:
         resource = attributes.resource
         obj = attributes.obj

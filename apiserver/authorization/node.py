@@ -24,9 +24,9 @@ _LEASE_VERBS = frozenset(("get", "create", "update", "patch", "delete"))
 _OWN_POD_VERBS = {"": ("get", "delete"), "status": ("update", "patch"), "eviction": ("create",)}
 _ALLOWED = (True, "")
 #: Whether an action is allowed, and the reason if not.
-Decision = tuple[bool, str]
+type Decision = tuple[bool, str]
 #: The objects that a pod references in its namespace, such as ``("secrets", name)``.
-References = frozenset[tuple[str, str]]
+type References = frozenset[tuple[str, str]]
 
 
 def node_name(user: User) -> str | None:

@@ -15,11 +15,11 @@ from minik8s.apiserver.authorization.rules import Rule
 
 GROUP = "rbac.authorization.k8s.io"
 #: ``(namespace, name)``; the namespace of a ClusterRole and a ClusterRoleBinding is empty.
-Key = tuple[str, str]
+type Key = tuple[str, str]
 #: ``("User", name)`` or ``("Group", name)``. A service account is indexed by its user name.
-Subject = tuple[str, str]
+type Subject = tuple[str, str]
 #: A user's name and groups.
-_Identity = tuple[str, tuple[str, ...]]
+type _Identity = tuple[str, tuple[str, ...]]
 
 #: Cache limits: users, and decisions per user.
 _MAX_USERS = 4096

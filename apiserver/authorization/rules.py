@@ -134,7 +134,7 @@ class _RuleIndex:
             yield Rule((verb,), urls=(url,))
 
 
-_ValuesByMask = dict[int, list[str]]
+type _ValuesByMask = dict[int, list[str]]
 
 
 def _group_by_mask(values: Iterable[str], mask_of: Callable[[str], int]) -> _ValuesByMask:

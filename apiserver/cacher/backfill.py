@@ -24,7 +24,7 @@ log = logging.getLogger(__name__)
 _MAX_REVISIONS = 60_000
 _TIMEOUT_SECONDS = 20.0
 #: Maps a store key to its cache and its key there.
-Locate = Callable[[str], tuple[ResourceCache | None, str]]
+type Locate = Callable[[str], tuple[ResourceCache | None, str]]
 
 
 class Backfill:

@@ -7,7 +7,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.storage.codec import Codec
 from minik8s.componentbase import handlererrors
 
-Fields = Callable[[Object], dict[str, str]]
+type Fields = Callable[[Object], dict[str, str]]
 
 
 class Attributes:

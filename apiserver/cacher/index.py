@@ -14,7 +14,7 @@ NODE_NAME = "spec.nodeName"
 #: The name of the index of all labels. Its values are ``key=value``.
 LABELS = "metadata.labels"
 #: An index name and a value that a selector requires, such as ``("spec.nodeName", "node-1")``.
-Term = tuple[str, str]
+type Term = tuple[str, str]
 _NODE_NAME_KEY = b'"nodeName":"'
 
 

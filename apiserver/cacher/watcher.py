@@ -32,7 +32,7 @@ _BACKLOG_SECONDS = 0.01
 #: How many times the usual limits may queue up behind a backlog.
 _BEHIND_BACKLOG = 4
 
-Matches = Callable[[Attributes], bool]
+type Matches = Callable[[Attributes], bool]
 
 
 class Representation(Protocol):

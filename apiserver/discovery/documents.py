@@ -37,7 +37,7 @@ _GROUP_ORDER = (
 )
 
 
-Grouped = Mapping[str, Mapping[str, list[Resource]]]
+type Grouped = Mapping[str, Mapping[str, list[Resource]]]
 #: The served resources when they were last grouped, and the result.
 _cached: tuple[tuple[Resource, ...], Grouped] = ((), {})
 

@@ -18,7 +18,7 @@ ENCRYPTED = undecryptable.ENCRYPTED
 _BLOCK = 16
 _NONCE = 12
 #: Takes the data and its storage key, which is authenticated so that a value copied to another key does not decrypt.
-Transform = Callable[[bytes, bytes], bytes]
+type Transform = Callable[[bytes, bytes], bytes]
 
 
 class Key(NamedTuple):

@@ -6,7 +6,7 @@ import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery.errors import StatusError, aggregate, internal
 from minik8s.apimachinery.resources import RESOURCES
@@ -69,18 +69,22 @@ class EncryptedStore(Store):
         self._by_prefix: dict[str, ResourceKeys | None] = {}
         self.plugins = [plugin for keys in configuration for plugin in keys.plugins]
 
+    @override
     async def get(self, key: str) -> KeyValue | None:
         return await _retry_with_keys(partial(super().get, key))
 
+    @override
     async def range(self, prefix: str, *, start: str = "", revision: int = 0, limit: int = 0) -> Page:
         return await _retry_with_keys(partial(super().range, prefix, start=start, revision=revision, limit=limit))
 
+    @override
     async def create(self, key: str, value: bytes, *, lease: int = 0, also: ExtraKeys | None = None) -> int:
         create = super().create
         return await _retry_with_keys(
             lambda: create(key, self._encrypt(key, value), lease=lease, also=self._encrypt_extra(also))
         )
 
+    @override
     async def replace(
         self, key: str, value: bytes, revision: int, *, lease: int = 0, also: ExtraKeys | None = None
     ) -> int:
@@ -89,16 +93,20 @@ class EncryptedStore(Store):
             lambda: replace(key, self._encrypt(key, value), revision, lease=lease, also=self._encrypt_extra(also))
         )
 
+    @override
     async def delete(self, key: str, revision: int, *, also: Sequence[str] = ()) -> int:
         return await _retry_with_keys(partial(super().delete, key, revision, also=also))
 
+    @override
     def is_stale(self, key: str) -> bool:
         keys = self._keys_for(key)
         return keys is not None and self._forms.get(key, "") != keys.form
 
+    @override
     def watch(self, start_revision: int) -> Any:
         return _Watch(super().watch(start_revision), self)
 
+    @override
     def history(self, start_revision: int) -> Any:
         # A store of its own, so that old values do not overwrite the record of each key's current form.
         return _Watch(super().history(start_revision), EncryptedStore(self.client, self.prefix, self._configuration))
@@ -131,6 +139,7 @@ class EncryptedStore(Store):
         encrypted = {key: self._encrypt(key, value) for key, value in also.take.items()}
         return ExtraKeys(encrypted, also.free, also.checked)
 
+    @override
     def _pair(self, kv: Any) -> KeyValue:
         key = self.relative(kv.key)
         return KeyValue(key, self.decrypt(key, kv.value) if kv.value else kv.value, kv.mod_revision)
@@ -147,9 +156,11 @@ class EncryptedStore(Store):
         """Return the health problems of the KMS plugins, or None if all are healthy."""
         return await _health_problems(self.plugins)
 
+    @override
     def has_edited_keys(self) -> bool:
         return self._reload_task is None and _content(self._file) != self._loaded_content
 
+    @override
     async def check_edited_keys(self) -> str:
         if _content(self._file) == self._loaded_content:
             return ""

@@ -7,6 +7,7 @@ prunes unknown fields and adds defaults. ``ServedCodec`` then prunes by the vers
 
 import re
 from collections.abc import Collection
+from typing import override
 
 import orjson
 
@@ -78,6 +79,7 @@ class CustomCodec(Codec):
             self.unlisted_versions.add(api_version)
         return api_version if api_version in self._removed else None
 
+    @override
     def body(self, value: bytes, revision: int) -> bytes:
         if (api_version := self.removed_version(value)) is not None:
             metadata = orjson.loads(value)["metadata"]
@@ -87,6 +89,7 @@ class CustomCodec(Codec):
         normalized = self._normalize_value_cached(value) if is_large else self._normalize_value(value)
         return super().body(normalized, revision)
 
+    @override
     def encode_for_write(self, obj: Object) -> bytes:
         return self.prepare_body(self.encode(obj))
 
@@ -100,6 +103,7 @@ class CustomCodec(Codec):
             self._normalize_value_cached(value)
         return value
 
+    @override
     def decode(self, value: bytes, revision: int) -> Object:
         obj = self.normalize(load(value))
         obj["metadata"]["resourceVersion"] = str(revision)
@@ -148,21 +152,26 @@ class ServedCodec(Codec):
         self._version = version
         self.differs = differs
 
+    @override
     def encode(self, obj: Object) -> bytes:
         """Encode an object in the storage version. As upstream, the response too loses the fields that it lacks."""
         if self.differs:
             obj = self._stored.normalize({**obj, "apiVersion": self.api_version}, for_write=True)
         return self._stored.encode(obj)
 
+    @override
     def encode_for_write(self, obj: Object) -> bytes:
         return self._stored.prepare_body(self.encode(obj))
 
+    @override
     def body(self, value: bytes, revision: int) -> bytes:
         return self._stored.body(value, revision)
 
+    @override
     def decode(self, value: bytes, revision: int) -> Object:
         return self._to_served_version(self._stored.decode(value, revision))
 
+    @override
     def decode_body(self, body: bytes) -> Object:
         return self._to_served_version(super().decode_body(body))
 

@@ -5,6 +5,7 @@ Upstream builds a new cache instead, for which reads wait. Here they wait until 
 
 import asyncio
 import logging
+from typing import override
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.cacher import Cacher, ResourceCache
@@ -65,10 +66,12 @@ class _RereadGate(CacherWrapper):
         super().__init__(cacher)
         self._rereading = rereading
 
+    @override
     async def consistent(self) -> int:
         await asyncio.wait((self._rereading,))
         return await self._cacher.consistent()
 
+    @override
     async def wait_for(self, revision: int) -> None:
         await asyncio.wait((self._rereading,))
         await self._cacher.wait_for(revision)

@@ -1,6 +1,6 @@
 """The ``/scale`` subresource of a custom kind, using the replica paths in its CRD."""
 
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import FieldError, StatusError, go_type, invalid_value
@@ -28,12 +28,14 @@ class CustomScaling(Scaling):
         self.selector_path = scale.get("labelSelectorPath") or ""
         self.replicas = tuple(f"f:{step}" for step in steps(self.spec_path))
 
+    @override
     def show(self, obj: Object) -> Object:
         scale = self.before(obj)
         if at(obj, self.spec_path) is None:
             raise errors.internal(f"the spec replicas field {errors.quote(self.spec_path)} does not exist")
         return scale
 
+    @override
     def before(self, obj: Object) -> Object:
         try:
             spec = {"replicas": _typed_at(obj, self.spec_path, _UNSET)}
@@ -60,6 +62,7 @@ class CustomScaling(Scaling):
                 field_errors.append(invalid_value(self.selector_path, "", str(error)))
         return field_errors
 
+    @override
     def write(self, obj: Object, scale: Object) -> None:
         count = (scale.get("spec") or {}).get("replicas", 0)
         if count == _UNSET:

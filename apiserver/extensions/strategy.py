@@ -2,7 +2,7 @@
 apiextensions-apiserver.
 """
 
-from typing import Any
+from typing import Any, override
 
 from minik8s.api.validation import objectmeta
 from minik8s.apimachinery import errors, names
@@ -45,30 +45,36 @@ class CustomStrategy(Strategy):
 
     # --- writing ---
 
+    @override
     def default(self, obj: Object) -> None:
         metadata = obj.pop("metadata")  # metadata is never defaulted, whatever the schema says
         self._version.structural.default(obj)
         obj["metadata"] = metadata
 
+    @override
     def before_create(self, obj: Object, now: str | None = None) -> None:
         if self._terminating:
             raise errors.forbidden(self.resource, obj["metadata"].get("name") or "", TERMINATING)
         super().before_create(obj, now)
         _canonicalize(obj)
 
+    @override
     def before_update(self, new: Object, old: Object) -> None:
         super().before_update(new, old)
         _canonicalize(new)
 
+    @override
     def before_status_update(self, new: Object, old: Object) -> None:
         super().before_status_update(new, old)
         _canonicalize(new)
 
+    @override
     def prepare_for_create(self, obj: Object) -> None:
         if self.has_status:
             obj.pop("status", None)
         obj["metadata"]["generation"] = 1
 
+    @override
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
         content = _content(new)
@@ -76,6 +82,7 @@ class CustomStrategy(Strategy):
         if not jsonvalue.equal(content, _content(old)) or has_whole_floats(content):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
+    @override
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         """Reset everything except the status to the stored object."""
         status = {"status": new["status"]} if "status" in new else {}
@@ -87,16 +94,19 @@ class CustomStrategy(Strategy):
 
     # --- rules ---
 
+    @override
     def validate(self, obj: Object) -> list[FieldError]:
         field_errors = objectmeta.validate(obj["metadata"], self.resource.namespaced, self.validate_name)
         return self._kind_errors(obj) or field_errors + self._version.structural.validate(obj) + self._scale_rules(obj)
 
+    @override
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
         field_errors = objectmeta.validate_update(new["metadata"], old["metadata"])
         return self._kind_errors(new) or field_errors + self._version.structural.validate(new, old) + self._scale_rules(
             new
         )
 
+    @override
     def validate_status_update(self, new: Object, old: Object) -> list[FieldError]:
         """Validate only the status; errors elsewhere in the object do not block a status update."""
         field_errors = objectmeta.validate_update(new["metadata"], old["metadata"])
@@ -115,6 +125,7 @@ class CustomStrategy(Strategy):
         scaling = self.scaling
         return scaling.validate_spec(obj) + scaling.validate_status(obj) if isinstance(scaling, CustomScaling) else []
 
+    @override
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
         old_finalizers = ((old or {}).get("metadata") or {}).get("finalizers") or ()
         warnings = self._version.structural.take_warnings(obj)
@@ -127,19 +138,23 @@ class CustomStrategy(Strategy):
                 warnings.append(f"{prefix}{advice} with other finalizer writers")
         return warnings
 
+    @override
     def status_warnings(self, obj: Object) -> list[str]:
         return self._version.structural.take_warnings(obj)
 
     # --- reading ---
 
+    @override
     def selectable_fields(self, obj: Object) -> dict[str, str]:
         return super().selectable_fields(obj) | {label: _selectable_value(at(obj, label)) for label in self.selectable}
 
+    @override
     def check_field_label(self, label: str) -> str:
         if label == "metadata.namespace" and not self.resource.namespaced:
             raise self.unsupported_field_label(label)
         return super().check_field_label(label)
 
+    @override
     def unsupported_field_label(self, label: str) -> StatusError:
         return errors.bad_request(f"field label not supported: {label}")
 

@@ -12,8 +12,8 @@ from pydantic import BaseModel, ConfigDict, Field
 from minik8s.apiserver.request import Request
 from minik8s.util.world import current_world
 
-Fault = Literal["hold", "delay", "close", "expire", "stale", "conflict", "throttle", "timeout", "hang"]
-_RandomFault = Literal["delay", "close", "expire", "stale", "conflict", "throttle", "timeout"]
+type Fault = Literal["hold", "delay", "close", "expire", "stale", "conflict", "throttle", "timeout", "hang"]
+type _RandomFault = Literal["delay", "close", "expire", "stale", "conflict", "throttle", "timeout"]
 #: The faults that apply to a watch event.
 EVENT_FAULTS: tuple[Fault, ...] = ("hold", "delay", "close", "expire")
 WRITES = frozenset(("create", "update", "patch", "delete", "deletecollection"))

@@ -15,7 +15,7 @@ from typing import Any
 
 #: The assumed duration of a request, in seconds, until the real one is known (upstream's value).
 EXPECTED = 0.003
-Flow = tuple[str, str]
+type Flow = tuple[str, str]
 
 
 class FullError(Exception):

@@ -18,9 +18,9 @@ from minik8s.apiserver.timeslice import sliced
 from minik8s.util.formats import jsonvalue
 
 #: Computes the new object from the current one, which it must not change.
-Modify = Callable[[Object], Awaitable[Object]]
+type Modify = Callable[[Object], Awaitable[Object]]
 #: Runs validating admission on the object to store, once it has its addresses and ports. It may prune the object.
-Validate = Callable[[Object], Awaitable[None]]
+type Validate = Callable[[Object], Awaitable[None]]
 
 #: A write that loses this many races in a row fails with 409.
 MAX_RACES = 100

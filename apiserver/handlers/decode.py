@@ -17,7 +17,7 @@ from minik8s.apiserver.protobuf import MalformedBody, decode_body
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.timeslice import sliced
 
-Kind = tuple[str, str, str]
+type Kind = tuple[str, str, str]
 JSON = "application/json"
 YAML = "application/yaml"
 PROTOBUF = "application/vnd.kubernetes.protobuf"

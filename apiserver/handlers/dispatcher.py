@@ -24,8 +24,8 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream, not_allowed, not_found_response
 from minik8s.apiserver.timeslice import set_direct
 
-Result = Response | Stream
-Handler = Callable[[Request, Endpoint], Awaitable[Result]]
+type Result = Response | Stream
+type Handler = Callable[[Request, Endpoint], Awaitable[Result]]
 _OVER_ALL_NAMESPACES = ("list", "watch")
 #: A WebSocket opens these with GET, but they also require the create verb (as upstream since 1.35).
 _NEED_CREATE = ("pods/exec", "pods/attach", "pods/portforward")

@@ -19,7 +19,7 @@ from minik8s.apiserver.handlers import decode, review_selectors
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 
-Evaluator = Callable[[Request, Context, Object], Awaitable[Object]]
+type Evaluator = Callable[[Request, Context, Object], Awaitable[Object]]
 
 
 async def create(request: Request, context: Context) -> Response:

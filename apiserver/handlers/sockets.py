@@ -5,6 +5,7 @@ A watch sends each event as a text message; a log sends raw or base64 bytes. Mes
 
 import base64
 from collections.abc import AsyncIterator
+from typing import override
 
 from minik8s.apimachinery.errors import StatusError, bad_request
 from minik8s.apiserver.authentication.websocket import without_token
@@ -70,6 +71,7 @@ class _SocketStream(Stream):
         self._kind = kind
         self._protocol = protocol
 
+    @override
     async def send(self, request: Request) -> None:
         reader, writer = request.scope["connection"].take_over()
         writer.write(handshake(request.header(b"sec-websocket-key"), self._protocol))

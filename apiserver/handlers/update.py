@@ -25,9 +25,9 @@ from minik8s.apiserver.response import Response
 from minik8s.apiserver.timeslice import sliced
 
 #: The strategy's update hook: ``before_update``, unless a subresource has its own.
-Prepare = Callable[[Object, Object], None]
+type Prepare = Callable[[Object, Object], None]
 #: Raises 403 unless the user may create the object that a PUT or apply did not find.
-CheckCreate = Callable[[Request], Awaitable[None] | None]
+type CheckCreate = Callable[[Request], Awaitable[None] | None]
 
 
 async def update(

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, override
 
 from starlette.responses import PlainTextResponse
 from starlette.types import ASGIApp
@@ -80,6 +80,7 @@ class Http2Connection(ExchangeConnection):
 
     # --- the socket
 
+    @override
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
         self._state.connections.add(self)
@@ -93,16 +94,19 @@ class Http2Connection(ExchangeConnection):
             "client": get_remote_addr(transport),
         }
 
+    @override
     def connection_lost(self, error: Exception | None) -> None:
         super().connection_lost(error)
         self._state.connections.discard(self)
         self._drained.set()
         self._lost.set()
 
+    @override
     def resume_writing(self) -> None:
         self._unread_bytes = 0
         super().resume_writing()
 
+    @override
     def write_response(self, data: bytes) -> None:
         """Send a whole response: at once if its request is the only one, else together with the others' frames."""
         if len(self.streams) > 1 or self._outgoing or self.closed or self._transport.is_closing():
@@ -110,6 +114,7 @@ class Http2Connection(ExchangeConnection):
         else:
             self._transport.write(data)
 
+    @override
     def _send_outgoing(self) -> None:
         if not self.writable:
             self._unread_bytes += self._outgoing_size
@@ -118,6 +123,7 @@ class Http2Connection(ExchangeConnection):
                 self._transport.abort()
         super()._send_outgoing()
 
+    @override
     def user(self, read: Callable[[Any], User | None]) -> User | None:
         """Return the user of the client certificate, or None.
 
@@ -131,6 +137,7 @@ class Http2Connection(ExchangeConnection):
 
     # --- requests
 
+    @override
     def on_request(self, id: int, head: list[Field], end: bool) -> None:
         limit = self._options.max_streams
         if len(self.streams) >= limit or self._handlers_running >= limit * _HANDLERS_PER_STREAM:
@@ -162,6 +169,7 @@ class Http2Connection(ExchangeConnection):
         self._state.tasks.add(task)
         task.add_done_callback(self._state.tasks.discard)
 
+    @override
     def on_trailers(self, stream: Exchange, trailers: list[Field]) -> None:
         try:
             check_trailers(trailers)
@@ -170,37 +178,45 @@ class Http2Connection(ExchangeConnection):
         stream.on_data(b"", 0, True)
 
     @property
+    @override
     def default_headers(self) -> list[Field]:
         """The server's Date header. While it stops, it adds one that only HTTP/1.1 has."""
         headers: list[Field] = self._state.default_headers[:1]
         return headers
 
+    @override
     def on_response(self) -> None:
         if self._free_frames < _MAX_FREE_FRAMES:
             self._free_frames += _FREE_FRAMES_PER_RESPONSE
 
+    @override
     def on_request_end(self) -> None:
         self._handlers_running -= 1
 
+    @override
     def after_final(self, stream: Stream) -> None:
         super().after_final(stream)
         self.on_stream_end()
 
+    @override
     def on_stream_end(self) -> None:
         if self.draining and not self.streams:
             self._drained.set()
 
     # --- floods
 
+    @override
     def _spend(self, budget: TokenBucket, frame_type: str) -> None:
         if self._free_frames:
             self._free_frames -= 1
         else:
             super()._spend(budget, frame_type)
 
+    @override
     def on_ping(self) -> None:
         self._spend(self._control_budget, "pings")
 
+    @override
     def on_pong(self, payload: bytes) -> None:
         self._spend(self._control_budget, "pings")
         if self._is_leaving and payload == _GOODBYE_PING:
@@ -236,6 +252,7 @@ class Http2Connection(ExchangeConnection):
             ping = frames.frame(frames.PING, 0, 0, _GOODBYE_PING)
             self.write(frames.goaway(frames.MAX_WINDOW, ErrorCode.NO_ERROR) + ping)
 
+    @override
     def shutdown(self) -> None:
         """Accept no more requests, and close once the current ones have been answered."""
         if not self.draining and not self.closed:

@@ -8,7 +8,7 @@ import asyncio
 import logging
 from abc import abstractmethod
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, override
 
 from starlette.types import ASGIApp, Message
 
@@ -115,6 +115,7 @@ class Exchange(Stream):
             await self._wait()
         return {"type": "http.disconnect"}
 
+    @override
     def on_data(self, payload: bytes, size: int, end: bool) -> None:
         if self._missing is not None:
             self._missing -= len(payload)
@@ -232,6 +233,7 @@ class Exchange(Stream):
         """Register a callback to run whenever back-pressure ends."""
         self._writable_callback = callback
 
+    @override
     def on_window_update(self) -> None:
         """Avoid silly window syndrome: let small updates add up for a moment.
 
@@ -248,6 +250,7 @@ class Exchange(Stream):
         if self.pending_size:
             self.flush()
 
+    @override
     def flush(self) -> None:
         super().flush()
         if self.pending_size:
@@ -270,6 +273,7 @@ class Exchange(Stream):
         else:
             self._lost_callbacks.append(callback)
 
+    @override
     def on_reset(self, code: int) -> None:
         self._body.clear()
         self._wake()

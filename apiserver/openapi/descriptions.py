@@ -14,7 +14,7 @@ import sys
 import tempfile
 import zipfile
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, TypeAlias
 
 #: Equal to ``apimachinery.release.VERSION``; ``renew`` rewrites both.
 VERSION = "v1.37.0"
@@ -32,7 +32,7 @@ They were extracted from the PyPI package {PACKAGE}, whose licence notice follow
 """
 
 #: Definition name -> field name -> description. The definition's own description is under the empty field name.
-Descriptions = dict[str, dict[str, str]]
+Descriptions: TypeAlias = dict[str, dict[str, str]]
 
 
 def find() -> Path | None:

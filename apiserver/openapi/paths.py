@@ -14,7 +14,7 @@ from minik8s.apiserver.openapi.operations import (
     type_of,
 )
 
-Kind = tuple[str, str, str]
+type Kind = tuple[str, str, str]
 _METHODS = {"create": "post", "update": "put", "patch": "patch", "delete": "delete", "get": "get"}
 #: The action for each verb, on a collection and on one object.
 _COLLECTION_ACTIONS = {"deletecollection": "deletecollection", "list": "list", "create": "post"}

@@ -19,7 +19,7 @@ from minik8s.apiserver.openapi import descriptions, values
 from minik8s.apiserver.openapi import generate as published
 from minik8s.apiserver.protobuf import generate as protobuf
 
-Definitions = dict[str, Any]
+type Definitions = dict[str, Any]
 _RELEASE = Path(release.__file__)
 
 

@@ -27,7 +27,7 @@ _CONSTANT = re.compile(
 #: The packages searched for a type that is not in its field's own package.
 _SHARED = ("io.k8s.api.core.v1", "io.k8s.apimachinery.pkg.apis.meta.v1")
 #: The values of one enum type.
-Values = set[str]
+type Values = set[str]
 
 
 def read(folders: Iterable[Path]) -> dict[str, dict[str, dict[str, object]]]:

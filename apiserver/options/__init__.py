@@ -3,6 +3,7 @@
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import override
 
 from minik8s.apiserver.options.identity import IdentityOptions
 from minik8s.apiserver.options.upstreamflags import UpstreamFlags
@@ -145,6 +146,7 @@ class Options(UpstreamFlags, IdentityOptions, TlsOptions, Logging):
     fault_injection_log: str = flag("", "file to which each injected fault is appended, as a line of JSON")
     given: frozenset[str] = frozenset()
 
+    @override
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.authentication_config and any(name.startswith("oidc_") for name in self.given):
@@ -165,6 +167,7 @@ class _CommandLine(Options):
     needs none.
     """
 
+    @override
     def __post_init__(self) -> None:
         super().__post_init__()
         if not (self.tls_cert_file and self.tls_private_key_file):

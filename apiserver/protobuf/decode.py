@@ -40,9 +40,9 @@ _BUILT_IN_GROUPS = frozenset(resource.group for resource in RESOURCES)
 _FIXED_SIZES = {FIXED64: 8, FIXED32: 4}
 
 #: Converts a field's integer or bytes to its JSON value.
-_Read = Callable[[Any], Any]
+type _Read = Callable[[Any], Any]
 #: A message's fields by tag (number and wire type): JSON name, label and reader.
-_Fields = dict[int, tuple[str, str, _Read]]
+type _Fields = dict[int, tuple[str, str, _Read]]
 
 
 class MalformedBody(ValueError):

@@ -22,7 +22,7 @@ from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.preemption import checkpoint, checkpointed
 
 #: Encodes a value, without its field's tag and length.
-Write = Callable[[Any], bytes]
+type Write = Callable[[Any], bytes]
 _INTEGERS = ("bool", "int32", "int64")
 #: Shorter lists and maps, which are nearly all, are spared the cost of checkpoints.
 _MANY_ITEMS = 16
@@ -106,7 +106,7 @@ def _sized(number: int, data: bytes) -> bytes:
 
 
 #: How to write a field: the heads for its length and its encoder, or None and an encoder that writes the tags too.
-_Field = tuple[_Heads | None, Write]
+type _Field = tuple[_Heads | None, Write]
 
 
 @functools.cache

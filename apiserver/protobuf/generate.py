@@ -26,7 +26,7 @@ _MACHINERY_PACKAGES = ("pkg/api/resource", "pkg/apis/meta/v1", "pkg/runtime", "p
 #: Served groups outside kubernetes/api, and their repositories.
 _OTHER_REPOSITORIES = {"apiextensions/v1": "apiextensions-apiserver", "apiregistration/v1": "kube-aggregator"}
 
-Field = list[str]
+type Field = list[str]
 
 
 def _messages(text: str) -> dict[str, dict[str, Field]]:

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Sequence
-from typing import cast
+from typing import cast, override
 
 from minik8s.api.validation.admission_rules import validate_policy, validate_policy_binding, validate_webhooks
 from minik8s.api.validation.conditions import validate_conditions
@@ -27,6 +27,7 @@ class WebhooksStrategy(Strategy[v1.MutatingWebhookConfiguration]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.MutatingWebhookConfiguration) -> None:
         for webhook in obj.get("webhooks") or ():
             webhook.setdefault("failurePolicy", "Fail")
@@ -42,17 +43,21 @@ class WebhooksStrategy(Strategy[v1.MutatingWebhookConfiguration]):
             for rule in webhook.get("rules") or ():
                 rule.setdefault("scope", "*")
 
+    @override
     def prepare_for_create(self, obj: v1.MutatingWebhookConfiguration) -> None:
         obj["metadata"]["generation"] = 1
 
+    @override
     def prepare_for_update(self, new: v1.MutatingWebhookConfiguration, old: v1.MutatingWebhookConfiguration) -> None:
         if self.differs(new.get("webhooks"), old.get("webhooks"), "webhooks"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
+    @override
     def rules(self, obj: v1.MutatingWebhookConfiguration) -> list[FieldError]:
         webhooks = obj.get("webhooks") or []
         return validate_webhooks(webhooks) or _match_condition_errors(webhooks, [])
 
+    @override
     def validate_update(
         self, new: v1.MutatingWebhookConfiguration, old: v1.MutatingWebhookConfiguration
     ) -> list[FieldError]:
@@ -116,6 +121,7 @@ class _PolicyStrategy(Strategy[ObjectT]):
     allow_unconditional_update = False
     has_generation = True
 
+    @override
     def validate_update(self, new: ObjectT, old: ObjectT) -> list[FieldError]:
         """Allow the errors that the stored policy has too: an earlier release checked its expressions less."""
         errors = self.rules(new)
@@ -132,9 +138,11 @@ class MutatingPolicyStrategy(_PolicyStrategy[v1.MutatingAdmissionPolicy]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.MutatingAdmissionPolicy) -> None:
         _default_policy(obj.setdefault("spec", {}))
 
+    @override
     def rules(self, obj: v1.MutatingAdmissionPolicy) -> list[FieldError]:
         errors = validate_mutating_policy(obj["spec"], "spec")
         if errors:
@@ -154,13 +162,16 @@ class AdmissionPolicyStrategy(_PolicyStrategy[v1.ValidatingAdmissionPolicy]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.ValidatingAdmissionPolicy) -> None:
         _default_policy(obj.setdefault("spec", {}))
 
+    @override
     def prepare_for_status_update(self, new: v1.ValidatingAdmissionPolicy, old: v1.ValidatingAdmissionPolicy) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"])
 
+    @override
     def rules(self, obj: v1.ValidatingAdmissionPolicy) -> list[FieldError]:
         errors = validate_policy(obj["spec"], obj["metadata"].get("name", ""), "spec")
         if errors:
@@ -170,6 +181,7 @@ class AdmissionPolicyStrategy(_PolicyStrategy[v1.ValidatingAdmissionPolicy]):
 
         return compile_errors_of_policy(meta.untyped(obj["spec"]), "spec")
 
+    @override
     def status_rules(self, new: v1.ValidatingAdmissionPolicy, old: v1.ValidatingAdmissionPolicy) -> list[FieldError]:
         status = new.get("status") or {}
         errors = []
@@ -180,10 +192,12 @@ class AdmissionPolicyStrategy(_PolicyStrategy[v1.ValidatingAdmissionPolicy]):
             errors += _validate_field_ref(warning.get("fieldRef", "").strip(), f"{path}.fieldRef")
         return errors + validate_conditions(status.get("conditions") or [], "status.conditions")
 
+    @override
     def before_create(self, obj: v1.ValidatingAdmissionPolicy, now: str | None = None) -> None:
         super().before_create(obj, now)
         _check_types(obj)
 
+    @override
     def before_update(self, new: v1.ValidatingAdmissionPolicy, old: v1.ValidatingAdmissionPolicy) -> None:
         super().before_update(new, old)
         if new["metadata"].get("generation") != old["metadata"].get("generation"):
@@ -215,14 +229,17 @@ class AdmissionPolicyBindingStrategy(Strategy[v1.ValidatingAdmissionPolicyBindin
         AGE,
     )
 
+    @override
     def default(self, obj: v1.ValidatingAdmissionPolicyBinding) -> None:
         _default_match(obj.setdefault("spec", {}).get("matchResources"))
 
+    @override
     def rules(self, obj: v1.ValidatingAdmissionPolicyBinding) -> list[FieldError]:
         return validate_policy_binding(obj["spec"], "spec")
 
 
 class MutatingBindingStrategy(AdmissionPolicyBindingStrategy):
+    @override
     def rules(self, obj: v1.ValidatingAdmissionPolicyBinding) -> list[FieldError]:
         return validate_mutating_binding(obj["spec"], "spec")
 

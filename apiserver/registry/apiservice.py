@@ -4,6 +4,7 @@
 """
 
 import base64
+from typing import override
 
 from minik8s.api.validation import objectmeta
 from minik8s.apimachinery import errors, meta, names, v1
@@ -46,20 +47,24 @@ class APIServiceStrategy(Strategy[v1.APIService]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.APIService) -> None:
         service = obj["spec"].get("service")
         if service is not None:
             service.setdefault("port", 443)
 
+    @override
     def prepare_for_create(self, obj: v1.APIService) -> None:
         obj["status"] = {}
         if obj["spec"].get("service") is None:
             meta.set_condition(obj["status"], LOCAL)
 
+    @override
     def prepare_for_status_update(self, new: v1.APIService, old: v1.APIService) -> None:
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
+    @override
     def validate(self, obj: v1.APIService) -> list[FieldError]:
         spec = obj["spec"]
         expected = f"{spec.get('version', '')}.{spec.get('group', '')}"
@@ -71,9 +76,11 @@ class APIServiceStrategy(Strategy[v1.APIService]):
 
         return objectmeta.validate(obj["metadata"], False, validate_name) + self.rules(obj)
 
+    @override
     def validate_update(self, new: v1.APIService, old: v1.APIService) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.validate(new)
 
+    @override
     def rules(self, obj: v1.APIService) -> list[FieldError]:
         spec = obj["spec"]
         group = spec.get("group", "")
@@ -95,6 +102,7 @@ class APIServiceStrategy(Strategy[v1.APIService]):
                 field_errors.append(errors.invalid_value(f"spec.{field}", spec.get(field, 0), detail))
         return field_errors + _validate_service(spec)
 
+    @override
     def status_rules(self, new: v1.APIService, old: v1.APIService) -> list[FieldError]:
         conditions = (new.get("status") or {}).get("conditions") or []
         return [

@@ -1,6 +1,7 @@
 """The strategy of Leases, which carry node heartbeats and leader election."""
 
 from math import inf
+from typing import override
 
 from minik8s.api.validation.objectmeta import NON_NEGATIVE
 from minik8s.api.validation.rules import Field, Table
@@ -24,6 +25,7 @@ class LeaseStrategy(Strategy[v1.Lease]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.Lease) -> None:
         obj.setdefault("spec", {})
 

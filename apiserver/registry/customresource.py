@@ -3,6 +3,8 @@
 Their validation is in ``extensions.validation``, which is imported when one is written.
 """
 
+from typing import override
+
 from minik8s.api.validation import objectmeta
 from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.errors import FieldError
@@ -80,6 +82,7 @@ class CustomResourceDefinitionStrategy(Strategy):
         Column("Established", _established_cell, "boolean", description="Whether it is served.", priority=1),
     )
 
+    @override
     def default(self, obj: Object) -> None:
         spec = without_whole_floats(obj["spec"])
         obj["spec"] = spec
@@ -96,11 +99,13 @@ class CustomResourceDefinitionStrategy(Strategy):
         if not (obj.get("status") or {}).get("storedVersions"):
             _record_storage_version(obj)
 
+    @override
     def prepare_for_create(self, obj: Object) -> None:
         super().prepare_for_create(obj)
         _record_storage_version(obj)
         _record_removed_versions(obj, set())
 
+    @override
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
         stored_versions = list(old["status"].get("storedVersions") or ())
@@ -108,10 +113,12 @@ class CustomResourceDefinitionStrategy(Strategy):
         _record_storage_version(new)
         _record_removed_versions(new, (removed_versions(old) | _version_names(old)) - _version_names(new))
 
+    @override
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)
         _record_removed_versions(new, removed_versions(old))
 
+    @override
     def before_delete(self, obj: Object) -> None:
         if meta.is_deleting(obj):
             return
@@ -120,6 +127,7 @@ class CustomResourceDefinitionStrategy(Strategy):
         condition = {"type": "Terminating", "status": "True", "reason": "InstanceDeletionPending", "message": message}
         meta.set_condition(obj.setdefault("status", {}), condition, meta.format_time(current_world().time()))
 
+    @override
     def validate(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
         expected = f"{(spec.get('names') or {}).get('plural', '')}.{spec.get('group', '')}"
@@ -132,16 +140,19 @@ class CustomResourceDefinitionStrategy(Strategy):
 
         return objectmeta.validate(obj["metadata"], False, validate_name) + self.rules(obj)
 
+    @override
     def rules(self, obj: Object) -> list[FieldError]:
         from minik8s.apiserver.extensions import validation  # noqa: PLC0415
 
         return validation.validate(obj)
 
+    @override
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
         from minik8s.apiserver.extensions import validation  # noqa: PLC0415
 
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + validation.validate(new, old)
 
+    @override
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
         from minik8s.apiserver.extensions.schema.warnings import schema_warnings  # noqa: PLC0415
 
@@ -149,6 +160,7 @@ class CustomResourceDefinitionStrategy(Strategy):
         known = set(schema_warnings(old)) if warnings and old is not None else set()
         return [warning for warning in warnings if warning not in known]
 
+    @override
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         from minik8s.apiserver.extensions import validation  # noqa: PLC0415
 

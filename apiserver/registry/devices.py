@@ -2,6 +2,8 @@
 ResourceSlices.
 """
 
+from typing import override
+
 from minik8s.api.resourceclaims import DeviceId
 from minik8s.api.validation import objectmeta
 from minik8s.api.validation.conditions import validate_conditions
@@ -27,12 +29,14 @@ class DeviceClassStrategy(Strategy[v1.DeviceClass]):
     has_generation = True
     table = Table(Field("spec", rule=validate_class))
 
+    @override
     def validate_update(self, new: v1.DeviceClass, old: v1.DeviceClass) -> list[FieldError]:
         """Leave an unchanged spec alone: an earlier release checked its selectors less."""
         if self.differs(new.get("spec"), old.get("spec"), "spec"):
             return super().validate_update(new, old)
         return objectmeta.validate_update(new["metadata"], old["metadata"])
 
+    @override
     def warnings(self, obj: v1.DeviceClass, old: v1.DeviceClass | None = None) -> list[str]:
         if not obj["spec"].get("extendedResourceName"):
             return []
@@ -52,9 +56,11 @@ class DeviceTaintRuleStrategy(Strategy[v1.DeviceTaintRule]):
         )
     )
 
+    @override
     def default(self, obj: v1.DeviceTaintRule) -> None:
         default_taint(obj.setdefault("spec", {}).setdefault("taint", {}))
 
+    @override
     def prepare_for_update(self, new: v1.DeviceTaintRule, old: v1.DeviceTaintRule) -> None:
         """Reset the taint's ``timeAdded`` to now when its effect changes, unless the client sets a new time."""
         taint = new["spec"]["taint"]
@@ -63,10 +69,12 @@ class DeviceTaintRuleStrategy(Strategy[v1.DeviceTaintRule]):
             taint["timeAdded"] = meta.now_rfc3339()
         super().prepare_for_update(new, old)
 
+    @override
     def prepare_for_status_update(self, new: v1.DeviceTaintRule, old: v1.DeviceTaintRule) -> None:
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
+    @override
     def status_rules(self, new: v1.DeviceTaintRule, old: v1.DeviceTaintRule) -> list[FieldError]:
         conditions = (new.get("status") or {}).get("conditions") or []
         errors = validate_conditions(conditions, "status.conditions")
@@ -103,12 +111,15 @@ class ResourceClaimStrategy(Strategy[v1.ResourceClaim]):
     )
     table = Table(Field("spec", rule=validate_claim))
 
+    @override
     def default(self, obj: v1.ResourceClaim) -> None:
         default_claim(obj.setdefault("spec", {}))
 
+    @override
     def validate_update(self, new: v1.ResourceClaim, old: v1.ResourceClaim) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.immutable(new, old, "spec")
 
+    @override
     def prepare_for_status_update(self, new: v1.ResourceClaim, old: v1.ResourceClaim) -> None:
         """Drop the status entries of devices that are no longer allocated."""
         super().prepare_for_status_update(new, old)
@@ -120,6 +131,7 @@ class ResourceClaimStrategy(Strategy[v1.ResourceClaim]):
             if not status["devices"]:
                 del status["devices"]
 
+    @override
     def status_rules(self, new: v1.ResourceClaim, old: v1.ResourceClaim) -> list[FieldError]:
         return validate_claim_status(new, old)
 
@@ -127,15 +139,18 @@ class ResourceClaimStrategy(Strategy[v1.ResourceClaim]):
 class ResourceClaimTemplateStrategy(Strategy[v1.ResourceClaimTemplate]):
     table = Table(Field("spec", rule=Table(Field("spec", rule=validate_claim))))
 
+    @override
     def default(self, obj: v1.ResourceClaimTemplate) -> None:
         default_claim(obj.setdefault("spec", {}).setdefault("spec", {}))
 
+    @override
     def rules(self, obj: v1.ResourceClaimTemplate) -> list[FieldError]:
         metadata = (obj.get("spec") or {}).get("metadata") or {}
         errors = objectmeta.validate_labels(metadata.get("labels") or {}, "spec.metadata.labels")
         errors += objectmeta.validate_annotations(metadata.get("annotations") or {}, "spec.metadata.annotations")
         return errors + super().rules(obj)
 
+    @override
     def validate_update(self, new: v1.ResourceClaimTemplate, old: v1.ResourceClaimTemplate) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.immutable(new, old, "spec")
 
@@ -152,11 +167,13 @@ class ResourceSliceStrategy(Strategy[v1.ResourceSlice]):
     )
     table = Table(Field("spec", rule=validate_slice))
 
+    @override
     def default(self, obj: v1.ResourceSlice) -> None:
         for device in (obj.get("spec") or {}).get("devices") or ():
             for taint in device.get("taints") or ():
                 default_taint(taint)
 
+    @override
     def selectable_fields(self, obj: v1.ResourceSlice) -> dict[str, str]:
         spec = obj.get("spec") or {}
         return super().selectable_fields(obj) | {
@@ -165,9 +182,11 @@ class ResourceSliceStrategy(Strategy[v1.ResourceSlice]):
             "spec.pool.name": (spec.get("pool") or {}).get("name", ""),
         }
 
+    @override
     def update_rules(self, new: v1.ResourceSlice, old: v1.ResourceSlice) -> list[FieldError]:
         return validate_slice_update(new.get("spec") or {}, old.get("spec") or {}, "spec")
 
+    @override
     def warnings(self, obj: v1.ResourceSlice, old: v1.ResourceSlice | None = None) -> list[str]:
         spec = obj.get("spec") or {}
         warnings = [

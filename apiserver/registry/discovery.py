@@ -2,6 +2,7 @@
 
 import ipaddress
 from collections.abc import Callable, Sequence
+from typing import override
 
 from minik8s.api.validation.containers import PROTOCOLS
 from minik8s.api.validation.duplicates import repeated
@@ -37,19 +38,23 @@ class EndpointSliceStrategy(Strategy[v1.EndpointSlice]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.EndpointSlice) -> None:
         for port in obj.get("ports") or ():
             port.setdefault("name", "")
             port.setdefault("protocol", "TCP")
 
+    @override
     def prepare_for_create(self, obj: v1.EndpointSlice) -> None:
         obj["metadata"]["generation"] = 1
         _drop_topology(obj)
 
+    @override
     def warnings(self, obj: v1.EndpointSlice, old: v1.EndpointSlice | None = None) -> list[str]:
         is_new_fqdn = old is None and obj["addressType"] == "FQDN"
         return ["spec.addressType: FQDN endpoints are deprecated"] if is_new_fqdn else []
 
+    @override
     def prepare_for_update(self, new: v1.EndpointSlice, old: v1.EndpointSlice) -> None:
         """Increment the generation when anything that consumers read changes, since an EndpointSlice has no spec."""
         fields = ("endpoints", "ports", "addressType")
@@ -59,6 +64,7 @@ class EndpointSliceStrategy(Strategy[v1.EndpointSlice]):
         if new.get("endpoints") != old.get("endpoints"):
             _drop_topology(new)
 
+    @override
     def rules(self, obj: v1.EndpointSlice) -> list[FieldError]:
         address_type = obj.get("addressType", "")
         endpoints = obj.get("endpoints") or []
@@ -72,6 +78,7 @@ class EndpointSliceStrategy(Strategy[v1.EndpointSlice]):
             return [*errors, too_many("ports", len(ports), _MAX_PORTS)]
         return errors + _validate_ports(ports)
 
+    @override
     def update_rules(self, new: v1.EndpointSlice, old: v1.EndpointSlice) -> list[FieldError]:
         return self.immutable(new, old, "addressType")
 

@@ -1,6 +1,7 @@
 """The strategies of FlowSchemas and PriorityLevelConfigurations. Upstream: ``pkg/registry/flowcontrol``."""
 
 from collections.abc import Sequence
+from typing import override
 
 from minik8s.api.validation.flow_rules import validate_flow_schema, validate_flow_status, validate_priority_level
 from minik8s.api.validation.objectmeta import keep_for_status
@@ -47,19 +48,23 @@ class FlowSchemaStrategy(Strategy[v1.FlowSchema]):
         ),
     )
 
+    @override
     def default(self, obj: v1.FlowSchema) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("matchingPrecedence"):
             spec["matchingPrecedence"] = _DEFAULT_PRECEDENCE
 
+    @override
     def prepare_for_status_update(self, new: v1.FlowSchema, old: v1.FlowSchema) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"], reset_uid=True)
 
+    @override
     def rules(self, obj: v1.FlowSchema) -> list[FieldError]:
         errors = validate_flow_schema(obj["spec"], obj["metadata"].get("name", ""), "spec")
         return errors + validate_flow_status(obj)
 
+    @override
     def status_rules(self, new: v1.FlowSchema, old: v1.FlowSchema) -> list[FieldError]:
         return validate_flow_status(new)
 
@@ -90,6 +95,7 @@ class PriorityLevelStrategy(Strategy[v1.PriorityLevelConfiguration]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.PriorityLevelConfiguration) -> None:
         spec = obj.setdefault("spec", {})
         if spec.get("type") == "Exempt":
@@ -105,13 +111,16 @@ class PriorityLevelStrategy(Strategy[v1.PriorityLevelConfiguration]):
                     if not queuing.get(field):
                         queuing[field] = _DEFAULT_QUEUING[field]
 
+    @override
     def prepare_for_status_update(self, new: v1.PriorityLevelConfiguration, old: v1.PriorityLevelConfiguration) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"], reset_uid=True)
 
+    @override
     def rules(self, obj: v1.PriorityLevelConfiguration) -> list[FieldError]:
         errors = validate_priority_level(obj["spec"], obj["metadata"].get("name", ""), "spec")
         return errors + validate_flow_status(obj)
 
+    @override
     def status_rules(self, new: v1.PriorityLevelConfiguration, old: v1.PriorityLevelConfiguration) -> list[FieldError]:
         return validate_flow_status(new)

@@ -6,6 +6,8 @@ resource, and spec on ``/status``. The tables here list the exceptions.
 Each manager's fields are in the API version of its last write, so a write is compared in all those versions.
 """
 
+from typing import override
+
 from minik8s.apimachinery.apply import FieldManager, fields
 from minik8s.apimachinery.apply.fieldmanager import Converter
 from minik8s.apimachinery.apply.fieldset import FieldSet
@@ -34,6 +36,7 @@ _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
 class _DaemonSetFieldManager(FieldManager):
     """Upstream holds the template generation in a field, so a write without that annotation counts as writing 0."""
 
+    @override
     def update(
         self, live: Object | None, new: Object, manager: str, *, taken: FieldSet | None = None, now: str | None = None
     ) -> Object:

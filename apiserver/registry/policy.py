@@ -1,6 +1,6 @@
 """The strategies of PodDisruptionBudgets, PriorityClasses and RuntimeClasses."""
 
-from typing import Final, Literal
+from typing import Final, Literal, override
 
 from minik8s.api.validation.conditions import validate_conditions
 from minik8s.api.validation.duplicates import repeated
@@ -52,9 +52,11 @@ class DisruptionBudgetStrategy(Strategy[v1.PodDisruptionBudget]):
         AGE,
     )
 
+    @override
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         return []  # upstream applies only the generic name rules
 
+    @override
     def rules(self, obj: v1.PodDisruptionBudget) -> list[FieldError]:
         spec = obj.get("spec") or {}
         errors: list[FieldError] = []
@@ -67,6 +69,7 @@ class DisruptionBudgetStrategy(Strategy[v1.PodDisruptionBudget]):
         errors += validate_label_selector(spec.get("selector"), "spec.selector")
         return errors + _EVICTION(spec, "spec")
 
+    @override
     def status_rules(self, new: v1.PodDisruptionBudget, old: v1.PodDisruptionBudget) -> list[FieldError]:
         status = new.get("status") or {}
         errors = validate_conditions(status.get("conditions") or [], "status.conditions")
@@ -91,12 +94,15 @@ class PriorityClassStrategy(Strategy[v1.PriorityClass]):
         Column("PreemptionPolicy", at("preemptionPolicy"), description="Whether the class's pods preempt others."),
     )
 
+    @override
     def default(self, obj: v1.PriorityClass) -> None:
         obj.setdefault("preemptionPolicy", "PreemptLowerPriority")
 
+    @override
     def prepare_for_create(self, obj: v1.PriorityClass) -> None:
         obj["metadata"]["generation"] = 1
 
+    @override
     def rules(self, obj: v1.PriorityClass) -> list[FieldError]:
         name = obj["metadata"].get("name", "")
         value = obj.get("value", 0)
@@ -110,6 +116,7 @@ class PriorityClassStrategy(Strategy[v1.PriorityClass]):
             errors.append(forbidden_field("value", detail))
         return errors + _PREEMPTION(obj)
 
+    @override
     def validate_update(self, new: v1.PriorityClass, old: v1.PriorityClass) -> list[FieldError]:
         # Immutable fields need no second validation.
         errors = validate_metadata_update(new["metadata"], old["metadata"])
@@ -138,6 +145,7 @@ class RuntimeClassStrategy(Strategy[v1.RuntimeClass]):
         AGE,
     )
 
+    @override
     def rules(self, obj: v1.RuntimeClass) -> list[FieldError]:
         scheduling = obj.get("scheduling") or {}
         errors = _HANDLER(obj)
@@ -149,6 +157,7 @@ class RuntimeClassStrategy(Strategy[v1.RuntimeClass]):
         duplicates = [i for i, is_duplicate in enumerate(repeated(identities)) if is_duplicate]
         return errors + [duplicate(f"scheduling.tolerations[{i}]", tolerations[i]) for i in duplicates]
 
+    @override
     def validate_update(self, new: v1.RuntimeClass, old: v1.RuntimeClass) -> list[FieldError]:
         errors = validate_metadata_update(new["metadata"], old["metadata"]) + self.rules(new)
         return errors + self.immutable(new, old, "handler")

@@ -1,5 +1,7 @@
 """The strategies of Roles, ClusterRoles and their bindings. Upstream: ``pkg/registry/rbac``."""
 
+from typing import override
+
 from minik8s.api.validation.rules import struct
 from minik8s.apimachinery import names, v1
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
@@ -15,6 +17,7 @@ _CREATED = Column("Created At", at("metadata.creationTimestamp", None), "date", 
 class _RBACStrategy(Strategy[ObjectT]):
     allow_create_on_update = True
 
+    @override
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         """Accept any name that is a valid URL path segment; names with colons, such as ``system:node``, are common."""
         return names.path_segment_name(name)
@@ -23,6 +26,7 @@ class _RBACStrategy(Strategy[ObjectT]):
 class RoleStrategy(_RBACStrategy[v1.ClusterRole]):
     columns = (NAME, _CREATED)
 
+    @override
     def rules(self, obj: v1.ClusterRole) -> list[FieldError]:
         namespaced = self.resource.namespaced
         errors: list[FieldError] = []
@@ -87,6 +91,7 @@ class BindingStrategy(_RBACStrategy[v1.RoleBinding]):
         Column("ServiceAccounts", _accounts_cell, description="The service accounts that get the role.", priority=1),
     )
 
+    @override
     def default(self, obj: v1.RoleBinding) -> None:
         reference = obj.setdefault("roleRef", {})
         if not reference.get("apiGroup"):
@@ -95,6 +100,7 @@ class BindingStrategy(_RBACStrategy[v1.RoleBinding]):
             if not subject.get("apiGroup") and subject.get("kind") in ("User", "Group"):
                 subject["apiGroup"] = _GROUP
 
+    @override
     def rules(self, obj: v1.RoleBinding) -> list[FieldError]:
         reference = obj["roleRef"]
         kinds = ("Role", "ClusterRole") if self.resource.namespaced else ("ClusterRole",)
@@ -112,6 +118,7 @@ class BindingStrategy(_RBACStrategy[v1.RoleBinding]):
             errors += _validate_subject(subject, self.resource.namespaced, f"subjects[{i}]")
         return errors
 
+    @override
     def update_rules(self, new: v1.RoleBinding, old: v1.RoleBinding) -> list[FieldError]:
         if self.differs(new.get("roleRef"), old.get("roleRef"), "roleRef"):
             bad_value = struct(new["roleRef"], APIGroup=new["roleRef"]["apiGroup"], kind="", name="")

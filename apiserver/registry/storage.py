@@ -1,6 +1,7 @@
 """The strategies of StorageClasses, VolumeAttachments and the CSI kinds."""
 
 from collections.abc import Callable, Sequence
+from typing import override
 
 from minik8s.api.validation.csi_rules import (
     validate_attachment,
@@ -79,10 +80,12 @@ class StorageClassStrategy(Strategy[v1.StorageClass]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.StorageClass) -> None:
         obj.setdefault("reclaimPolicy", "Delete")
         obj.setdefault("volumeBindingMode", "Immediate")
 
+    @override
     def update_rules(self, new: v1.StorageClass, old: v1.StorageClass) -> list[FieldError]:
         errors = [
             forbidden_field(f, f"updates to {f} are forbidden.")
@@ -91,6 +94,7 @@ class StorageClassStrategy(Strategy[v1.StorageClass]):
         ]
         return errors + self.immutable(new, old, "volumeBindingMode")
 
+    @override
     def warnings(self, obj: v1.StorageClass, old: v1.StorageClass | None = None) -> list[str]:
         return [
             f"allowedTopologies[{i}].matchLabelExpressions[{j}].key: {DEPRECATIONS[expression['key']]}"
@@ -111,6 +115,7 @@ class VolumeAttributesClassStrategy(Strategy[v1.VolumeAttributesClass]):
         AGE,
     )
 
+    @override
     def update_rules(self, new: v1.VolumeAttributesClass, old: v1.VolumeAttributesClass) -> list[FieldError]:
         changed = (f for f in ("driverName", "parameters") if self.differs(new.get(f), old.get(f), f))
         return [forbidden_field(field, f"updates to {field} are forbidden.") for field in changed]
@@ -128,13 +133,16 @@ class VolumeAttachmentStrategy(Strategy[v1.VolumeAttachment]):
         AGE,
     )
 
+    @override
     def prepare_for_create(self, obj: v1.VolumeAttachment) -> None:
         obj["status"] = {"attached": False}
 
+    @override
     def prepare_for_status_update(self, new: v1.VolumeAttachment, old: v1.VolumeAttachment) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"])
 
+    @override
     def validate(self, obj: v1.VolumeAttachment) -> list[FieldError]:
         errors = super().validate(obj) + validate_new_attachment(obj)
         source = (obj.get("spec") or {}).get("source") or {}
@@ -142,12 +150,15 @@ class VolumeAttachmentStrategy(Strategy[v1.VolumeAttachment]):
             errors += validate_inline_volume(source["inlineVolumeSpec"], "spec.source.inlineVolumeSpec")
         return errors
 
+    @override
     def rules(self, obj: v1.VolumeAttachment) -> list[FieldError]:
         return validate_attachment(obj)
 
+    @override
     def update_rules(self, new: v1.VolumeAttachment, old: v1.VolumeAttachment) -> list[FieldError]:
         return self.immutable(new, old, "spec")
 
+    @override
     def status_rules(self, new: v1.VolumeAttachment, old: v1.VolumeAttachment) -> list[FieldError]:
         return validate_attachment(new)
 
@@ -197,6 +208,7 @@ class CSIDriverStrategy(Strategy[v1.CSIDriver]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.CSIDriver) -> None:
         spec = obj.setdefault("spec", {})
         spec.setdefault("attachRequired", True)
@@ -209,14 +221,17 @@ class CSIDriverStrategy(Strategy[v1.CSIDriver]):
             spec["volumeLifecycleModes"] = ["Persistent"]
         spec.setdefault("fsGroupPolicy", "ReadWriteOnceWithFSType")
 
+    @override
     def prepare_for_update(self, new: v1.CSIDriver, old: v1.CSIDriver) -> None:
         """Increment the generation when the spec changes. As upstream, a new CSIDriver has none."""
         if self.differs(new["spec"], old["spec"], "spec"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
+    @override
     def rules(self, obj: v1.CSIDriver) -> list[FieldError]:
         return validate_driver(obj["spec"], "spec")
 
+    @override
     def warnings(self, obj: v1.CSIDriver, old: v1.CSIDriver | None = None) -> list[str]:
         tokens = obj["spec"].get("tokenRequests")
         is_unchanged = old is not None and old["spec"].get("tokenRequests") == tokens
@@ -227,6 +242,7 @@ class CSIDriverStrategy(Strategy[v1.CSIDriver]):
             "possible logging of tokens in volume attributes"
         ]
 
+    @override
     def update_rules(self, new: v1.CSIDriver, old: v1.CSIDriver) -> list[FieldError]:
         return validate_driver_update(new["spec"], old["spec"], "spec")
 
@@ -239,9 +255,11 @@ class CSINodeStrategy(Strategy[v1.CSINode]):
         AGE,
     )
 
+    @override
     def rules(self, obj: v1.CSINode) -> list[FieldError]:
         return validate_csi_node((obj.get("spec") or {}).get("drivers") or [], "spec.drivers")
 
+    @override
     def update_rules(self, new: v1.CSINode, old: v1.CSINode) -> list[FieldError]:
         drivers = (new.get("spec") or {}).get("drivers") or []
         old_drivers = (old.get("spec") or {}).get("drivers") or []
@@ -256,8 +274,10 @@ class StorageCapacityStrategy(Strategy[v1.CSIStorageCapacity]):
         Column("Capacity", at("capacity"), description="The free capacity."),
     )
 
+    @override
     def rules(self, obj: v1.CSIStorageCapacity) -> list[FieldError]:
         return validate_capacity(obj)
 
+    @override
     def update_rules(self, new: v1.CSIStorageCapacity, old: v1.CSIStorageCapacity) -> list[FieldError]:
         return validate_capacity_update(new, old)

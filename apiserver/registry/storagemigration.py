@@ -2,6 +2,8 @@
 storage form.
 """
 
+from typing import override
+
 from minik8s.api.validation.conditions import validate_conditions
 from minik8s.api.validation.objectmeta import IMMUTABLE, NON_NEGATIVE, keep_for_status
 from minik8s.apimachinery import v1
@@ -30,14 +32,17 @@ class StorageVersionMigrationStrategy(Strategy[v1.StorageVersionMigration]):
     allow_unconditional_update = False
     has_status = True
 
+    @override
     def prepare_for_status_update(self, new: v1.StorageVersionMigration, old: v1.StorageVersionMigration) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"])
 
+    @override
     def rules(self, obj: v1.StorageVersionMigration) -> list[FieldError]:
         resource_name = _resource(obj).get("resource")
         return [] if resource_name else [required("spec.resource.resource", "resource is required")]
 
+    @override
     def update_rules(self, new: v1.StorageVersionMigration, old: v1.StorageVersionMigration) -> list[FieldError]:
         resource = _resource(new)
         old_resource = _resource(old)
@@ -47,6 +52,7 @@ class StorageVersionMigrationStrategy(Strategy[v1.StorageVersionMigration]):
             if resource.get(name, "") != old_resource.get(name, "")
         ]
 
+    @override
     def status_rules(self, new: v1.StorageVersionMigration, old: v1.StorageVersionMigration) -> list[FieldError]:
         """Validate a status update. The resource version is set once, and a final condition stays true."""
         status = new.get("status") or {}

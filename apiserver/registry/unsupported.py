@@ -101,7 +101,7 @@ TABLE = (
 
 
 #: The parts of a type's schema that lead to a row: field -> its own row, and the parts below it.
-_Paths = dict[str, tuple[Row | None, "_Paths"]]
+type _Paths = dict[str, tuple[Row | None, _Paths]]
 
 
 def warnings(

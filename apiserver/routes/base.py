@@ -3,7 +3,7 @@
 import functools
 from collections.abc import Awaitable, Callable, MutableMapping
 from contextlib import AsyncExitStack
-from typing import Any
+from typing import Any, override
 
 import fastapi
 import orjson
@@ -25,6 +25,7 @@ class PlainRoute(Route):
     much.
     """
 
+    @override
     def matches(self, scope: Scope) -> tuple[Match, Scope]:
         """Match the request's path. Comparing strings settles most cases, and is much cheaper than the pattern."""
         path = scope["path"]
@@ -66,6 +67,7 @@ class FilteredRoute(APIRoute):
     method with a 405 ``Status``.
     """
 
+    @override
     async def handle(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[REQUEST]
         if self.methods and request.method not in self.methods:
@@ -106,6 +108,7 @@ class ResponseAdapter(fastapi.Response):
         self._response = response
         self.background = None
 
+    @override
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await self._response.send(Request(scope, receive, send))
 

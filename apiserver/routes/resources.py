@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable
+from typing import override
 
 from fastapi import APIRouter
 from starlette.datastructures import URLPath
@@ -35,14 +36,17 @@ class ResourceRoute(BaseRoute):
         self._context = context
         self._dispatcher = ResourceDispatcher(context)
 
+    @override
     def matches(self, scope: Scope) -> tuple[Match, Scope]:
         info = scope[REQUEST].info
         is_served = info.is_resource or self._context.is_aggregated(info.path)
         return Match.FULL if is_served else Match.NONE, {}
 
+    @override
     def url_path_for(self, name: str, /, **path_params: object) -> URLPath:
         raise NoMatchFound(name, path_params)
 
+    @override
     async def handle(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Dispatch the request within its timeout, and send the response. Watches and streams have no timeout."""
         request: Request = scope[REQUEST]

@@ -15,7 +15,7 @@ import ssl
 from collections.abc import Callable
 from email.utils import formatdate
 from functools import partial
-from typing import Any
+from typing import Any, override
 
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE
 from uvicorn.server import ServerState
@@ -63,6 +63,7 @@ class Protocol(connection.Protocol):
         self._pending_head: tuple[Any, float] | None = None
         self._writable_callback: Callable[[], None] | None = None
 
+    @override
     def connection_made(self, transport: Any) -> None:
         tls = transport.get_extra_info("ssl_object")
         if self._http2 is None or tls is None or tls.selected_alpn_protocol() != "h2":
@@ -134,6 +135,7 @@ class Protocol(connection.Protocol):
         """Register a callback to run whenever back-pressure ends."""
         self._writable_callback = callback
 
+    @override
     def resume_writing(self) -> None:
         super().resume_writing()
         if self._writable_callback is not None:
@@ -158,6 +160,7 @@ class Protocol(connection.Protocol):
         else:
             self._lost_callbacks.append(callback)
 
+    @override
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
         callbacks = self._lost_callbacks
@@ -166,13 +169,16 @@ class Protocol(connection.Protocol):
         for callback in callbacks:
             callback()
 
+    @override
     def on_message_begin(self) -> None:
         super().on_message_begin()
         self._lost_callbacks = []
 
+    @override
     def on_url(self, url: bytes) -> None:
         self.url += url.replace(b"#", b"%23")  # for Go it belongs to the path or the query
 
+    @override
     def on_headers_complete(self) -> None:
         """Refuse the heads that Go's server refuses. The parser calls :meth:`send_400_response` after the error."""
         headers = dict(self.headers)
@@ -186,6 +192,7 @@ class Protocol(connection.Protocol):
             raise ValueError("unknown expectation")
         super().on_headers_complete()
 
+    @override
     def send_400_response(self, msg: str) -> None:
         if self._has_unknown_expectation:
             self.transport.write(_EXPECTATION_FAILED)
@@ -214,7 +221,8 @@ class _State(ServerState):
     _second: int | None
     _others: list[tuple[bytes, bytes]]
 
-    @property
+    @property  # type: ignore[explicit-override]  # mypy misses it beside a setter
+    @override
     def default_headers(self) -> list[tuple[bytes, bytes]]:
         second = int(current_world().time())
         if second != self._second:
@@ -231,6 +239,7 @@ class _State(ServerState):
 class Server(connection.Server):
     """A uvicorn server that sets the Date header, drops slow clients and shuts down gracefully."""
 
+    @override
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         """Start to serve. TLS connections to the given sockets pass an ``Acceptor``."""
         self.server_state = _State()
@@ -244,6 +253,7 @@ class Server(connection.Server):
         acceptors: list[Any] = [Acceptor(listener, protocol, tls, self.config.backlog) for listener in sockets]
         self.servers = acceptors
 
+    @override
     async def main_loop(self) -> None:
         """Drop slow clients until stopped. uvicorn's own loop wakes ten times a second."""
         while not self._stop.is_set():
@@ -259,6 +269,7 @@ class Server(connection.Server):
             if client.overdue(now, *limits):
                 client.transport.abort()
 
+    @override
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         """Finish in-flight requests, then abort the connections: an idle client never completes a TLS shutdown."""
         for server in self.servers:

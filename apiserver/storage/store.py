@@ -8,6 +8,7 @@ Keys are upstream's, such as ``/registry/pods/default/web-0``. Store failures be
 upstream's code and message (``store_error``), which fails the request but not the process.
 """
 
+import itertools
 from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
@@ -130,8 +131,7 @@ def is_too_large(error: StatusError) -> bool:
 def _nested(operations: list[Any]) -> list[Any]:
     """Return operations with the same effect that etcd accepts in one transaction, however many they are."""
     while len(operations) > _WIDTH:
-        starts = range(0, len(operations), _WIDTH)
-        operations = [op_txn(success=operations[start : start + _WIDTH]) for start in starts]
+        operations = [op_txn(success=batch) for batch in itertools.batched(operations, _WIDTH, strict=False)]
     return operations
 
 

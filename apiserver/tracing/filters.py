@@ -31,7 +31,7 @@ _SPAN = "minik8s.span"
 _PROPAGATOR = TraceContextTextMapPropagator()
 
 #: A sampled request's trace ID, parent span ID and ``tracestate``.
-_Parent = tuple[str, str, TraceState]
+type _Parent = tuple[str, str, TraceState]
 
 
 class Sampler:

@@ -25,7 +25,7 @@ _BACKOFF_SECONDS = 5.0
 _CONCURRENT = 32
 _MAX_RESPONSE_BYTES = 8 << 20  # response size limit; a few thousand containers take 1 MiB
 _PATH = "/metrics/resource"
-Pair = tuple[Scrape, Scrape]
+type Pair = tuple[Scrape, Scrape]
 
 
 class ScrapeError(Exception):

@@ -14,7 +14,7 @@ _NODE = re.compile(
 )
 _FIELDS = {b"cpu_usage_seconds_total": "cpu", b"memory_working_set_bytes": "memory", b"start_time_seconds": "started"}
 _MAX_VALUE = 1e18
-Key = tuple[str, str]  # namespace and name
+type Key = tuple[str, str]  # namespace and name
 
 
 class Sample(NamedTuple):

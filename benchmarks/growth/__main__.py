@@ -57,7 +57,7 @@ _CONTAINERS_DIVISOR = 10
 _COMMAND = "mk8s"
 _WORST_ROWS = 10
 #: A time, and the CPU seconds until then by component and pid.
-_Usage = tuple[float, dict[tuple[str, int], float]]
+type _Usage = tuple[float, dict[tuple[str, int], float]]
 
 
 class _Worst(NamedTuple):

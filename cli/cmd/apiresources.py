@@ -1,7 +1,5 @@
 """``mk8s api-resources`` and ``api-versions``. Upstream: ``kubectl/pkg/cmd/apiresources``."""
 
-from __future__ import annotations
-
 from operator import attrgetter
 
 from minik8s.cli import flags

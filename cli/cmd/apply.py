@@ -1,7 +1,5 @@
 """``mk8s apply``: client-side three-way merge and server-side apply. Upstream: ``kubectl/pkg/cmd/apply``."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """``mk8s auth can-i`` and ``auth whoami``. Upstream: ``kubectl/pkg/cmd/auth``."""
 
-from __future__ import annotations
-
 import sys
 
 from minik8s.apimachinery.meta import Object

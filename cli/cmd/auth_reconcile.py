@@ -2,8 +2,6 @@
 ``component-helpers/auth/rbac/reconciliation``.
 """
 
-from __future__ import annotations
-
 import sys
 from itertools import product
 

@@ -1,7 +1,5 @@
 """``mk8s autoscale``: creates a HorizontalPodAutoscaler. Upstream: ``kubectl/pkg/cmd/autoscale``."""
 
-from __future__ import annotations
-
 import re
 
 from minik8s.apimachinery import quantity

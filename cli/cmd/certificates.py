@@ -1,7 +1,5 @@
 """``mk8s certificate approve`` and ``deny``. Upstream: ``kubectl/pkg/cmd/certificates``."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import NamedTuple
 

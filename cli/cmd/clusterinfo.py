@@ -1,7 +1,5 @@
 """``mk8s cluster-info`` and its ``dump`` of objects, events and logs. Upstream: ``kubectl/pkg/cmd/clusterinfo``."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import sys

@@ -1,7 +1,5 @@
 """Shell completion, from the commands' declarations and the cluster."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Any

@@ -1,7 +1,5 @@
 """``mk8s config``: shows and edits kubeconfig files. Upstream: ``kubectl/pkg/cmd/config``."""
 
-from __future__ import annotations
-
 import base64
 import os
 from collections.abc import Awaitable, Callable, Coroutine
@@ -21,7 +19,7 @@ from minik8s.util.formats import reader
 from minik8s.util.host import userfile
 from minik8s.util.strconv import parse_bool
 
-Document = dict[str, Any]
+type Document = dict[str, Any]
 _SECTIONS = kubeconfigfile.SECTIONS
 _BOOLEANS = ("insecure-skip-tls-verify", "disable-compression", "provideClusterInfo")
 #: The fields of each section's entries.

@@ -1,7 +1,5 @@
 """``mk8s config set-context``, ``set-cluster`` and ``set-credentials``, which add or change one kubeconfig entry."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

@@ -2,8 +2,6 @@
 ``kubectl/pkg/cmd/cp``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

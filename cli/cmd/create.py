@@ -1,7 +1,5 @@
 """``mk8s create -f``. Upstream: ``kubectl/pkg/cmd/create``."""
 
-from __future__ import annotations
-
 from minik8s.cli import flags
 from minik8s.cli.command import declare
 from minik8s.cli.flaggroups import CreateFlags, EditorFlags, RawFlags, RecordFlags, SelectorFlags

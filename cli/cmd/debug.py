@@ -3,8 +3,6 @@
 Upstream: ``kubectl/pkg/cmd/debug``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import random

@@ -1,7 +1,5 @@
 """``mk8s delete``: deletes by name, selector or file, and waits for removal. Upstream: ``kubectl/pkg/cmd/delete``."""
 
-from __future__ import annotations
-
 import sys
 
 from minik8s.cli import flags

@@ -1,7 +1,5 @@
 """Deletes objects and reports each, for ``delete``, ``replace --force`` and ``run --rm``."""
 
-from __future__ import annotations
-
 from minik8s.cli.flaggroups import DeleteFlags
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.errors import CliError, Failures

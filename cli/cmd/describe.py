@@ -3,8 +3,6 @@
 Kinds with their own describer are in :mod:`cli.describers`. Any other kind is printed field by field.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``mk8s diff``: shows what an apply would change. Upstream: ``kubectl/pkg/cmd/diff``."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

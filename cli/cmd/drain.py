@@ -1,7 +1,5 @@
 """``mk8s cordon``, ``uncordon`` and ``drain``. Upstream: ``kubectl/pkg/cmd/drain``."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -25,7 +23,7 @@ _LOCAL_STORAGE_ERROR = "cannot delete Pods with local storage (use --delete-empt
 _UNMANAGED_ERROR = "cannot delete Pods that declare no controller (use --force to override)"
 
 #: Takes a line of progress, and perhaps ``file=sys.stderr``, as ``print`` does.
-_Print = Callable[..., None]
+type _Print = Callable[..., None]
 
 
 class CordonFlags(SelectorFlags, DryRunFlags):

@@ -1,7 +1,5 @@
 """``mk8s edit``: changes objects in the user's editor. Upstream: ``kubectl/pkg/cmd/edit``."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Awaitable, Callable
 from functools import partial

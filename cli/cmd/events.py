@@ -1,7 +1,5 @@
 """``mk8s events``: lists and watches events. Upstream: ``kubectl/pkg/cmd/events``."""
 
-from __future__ import annotations
-
 import sys
 from datetime import UTC, datetime
 

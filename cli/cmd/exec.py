@@ -2,8 +2,6 @@
 ``attach``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

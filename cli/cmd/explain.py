@@ -1,7 +1,5 @@
 """``mk8s explain``: documents fields from the server's OpenAPI v3 schemas. Upstream: ``kubectl/pkg/explain``."""
 
-from __future__ import annotations
-
 import textwrap
 from typing import Any
 
@@ -12,7 +10,7 @@ from minik8s.cli.util.discovery import ApiResource
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
-Schema = dict[str, Any]
+type Schema = dict[str, Any]
 #: How an empty enum value is printed.
 _NO_TEXT = '""'
 _ENUM_VALUES_SHOWN = 4

@@ -1,7 +1,5 @@
 """``mk8s expose``: creates a Service for a workload or pod. Upstream: ``kubectl/pkg/cmd/expose``."""
 
-from __future__ import annotations
-
 from minik8s.apimachinery.meta import Object
 from minik8s.cli import flags
 from minik8s.cli.command import declare

@@ -1,7 +1,5 @@
 """``mk8s get``: prints server-side tables, or objects in any output format. Upstream: ``kubectl/pkg/cmd/get``."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

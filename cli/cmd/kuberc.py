@@ -1,7 +1,5 @@
 """``mk8s kuberc``: shows and edits the user's preferences. Upstream: ``kubectl/pkg/cmd/kuberc``."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

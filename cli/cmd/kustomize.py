@@ -1,7 +1,5 @@
 """``mk8s kustomize``: prints or saves what :mod:`cli.kustomize` builds."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

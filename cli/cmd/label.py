@@ -1,7 +1,5 @@
 """``mk8s label`` and ``annotate``. Upstream: ``kubectl/pkg/cmd/label`` and ``annotate``."""
 
-from __future__ import annotations
-
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.names import label_value
 from minik8s.apimachinery.patch import json_merge

@@ -1,7 +1,5 @@
 """The ``apply`` subcommands that view, set and edit the last-applied-configuration annotation."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -2,8 +2,6 @@
 component. Upstream: ``kubectl/pkg/cmd/logs``.
 """
 
-from __future__ import annotations
-
 import sys
 
 from minik8s.apimachinery.meta import Object

@@ -1,7 +1,5 @@
 """``mk8s patch``: applies a strategic merge, JSON merge or JSON patch. Upstream: ``kubectl/pkg/cmd/patch``."""
 
-from __future__ import annotations
-
 from minik8s.cli import flags
 from minik8s.cli.command import declare
 from minik8s.cli.flaggroups import (

@@ -1,7 +1,5 @@
 """Finds and runs kubectl's plugins: ``mk8s foo bar`` runs ``kubectl-foo-bar``. Upstream: ``kubectl/pkg/cmd/plugin``."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

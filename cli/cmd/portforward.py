@@ -2,8 +2,6 @@
 ``kubectl/pkg/cmd/portforward``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """``mk8s proxy``: a local proxy to the API server that adds the user's credentials. Upstream: ``kubectl/pkg/proxy``."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
@@ -11,7 +9,7 @@ from collections.abc import AsyncIterator
 from functools import partial
 from http import HTTPStatus
 from http.server import SimpleHTTPRequestHandler
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 from urllib.parse import unquote, urlsplit
 
 from minik8s.cli import flags
@@ -180,9 +178,11 @@ async def _serve_file(folder: str, prefix: str, request: _Request, path: str) ->
     """Relay a request to the standard library's file server, which runs in a thread and lists directories as Go's."""
 
     class Files(SimpleHTTPRequestHandler):
+        @override
         def translate_path(self, path: str) -> str:
             return super().translate_path(path.removeprefix(prefix))
 
+        @override
         def log_message(self, format: str, *args: object) -> None:
             """Log no requests, as for the API."""
 

@@ -1,7 +1,5 @@
 """``mk8s apply --prune``: deletes previously applied objects that are no longer in the files."""
 
-from __future__ import annotations
-
 from minik8s.apimachinery.meta import Object
 from minik8s.cli import flags
 from minik8s.cli.flaggroups import AllFlags, DeleteFlags, GlobalOptions, SelectorFlags

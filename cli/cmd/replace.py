@@ -1,7 +1,5 @@
 """``mk8s replace``: overwrites objects with the content of files. Upstream: ``kubectl/pkg/cmd/replace``."""
 
-from __future__ import annotations
-
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.deleting import delete_all
 from minik8s.cli.command import declare

@@ -4,8 +4,6 @@ A Deployment's history is its ReplicaSets; the other kinds use ControllerRevisio
 of an older revision.
 """
 
-from __future__ import annotations
-
 import copy
 from datetime import UTC, datetime
 from typing import Any

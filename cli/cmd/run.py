@@ -1,7 +1,5 @@
 """``mk8s run``: creates a pod from an image and optionally attaches to it. Upstream: ``kubectl/pkg/cmd/run``."""
 
-from __future__ import annotations
-
 import re
 
 from minik8s.api.pod import TERMINAL_PHASES

@@ -1,7 +1,5 @@
 """``mk8s scale``: sets replicas through the scale subresource. Upstream: ``kubectl/pkg/cmd/scale``."""
 
-from __future__ import annotations
-
 from minik8s.cli import flags
 from minik8s.cli.command import declare
 from minik8s.cli.flaggroups import AllFlags, FilenameFlags, RecordFlags, ResourceVersionFlags, SelectorFlags, WriteFlags

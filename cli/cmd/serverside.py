@@ -4,8 +4,6 @@
 Without the handover, a field that was applied client-side would stay for ever after it is removed from the manifest.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from minik8s.apimachinery.meta import Object

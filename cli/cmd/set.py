@@ -2,8 +2,6 @@
 ``kubectl/pkg/cmd/set``.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import copy

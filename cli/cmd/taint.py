@@ -1,7 +1,5 @@
 """``mk8s taint``: adds and removes node taints. Upstream: ``kubectl/pkg/cmd/taint``."""
 
-from __future__ import annotations
-
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import json_merge
 from minik8s.cli import flags

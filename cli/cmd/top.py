@@ -1,7 +1,5 @@
 """``mk8s top``: prints the CPU and memory usage from ``metrics.k8s.io``. Upstream: ``kubectl/pkg/cmd/top``."""
 
-from __future__ import annotations
-
 import sys
 from typing import NamedTuple
 
@@ -16,7 +14,7 @@ from minik8s.cli.util.session import Session
 from minik8s.cli.util.terminal import columns
 from minik8s.kubeclient import ApiError
 
-Usage = dict[str, Quantity]
+type Usage = dict[str, Quantity]
 _RESOURCES = ("cpu", "memory")
 _LINE = "________"
 

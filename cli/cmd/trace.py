@@ -3,8 +3,6 @@
 kubectl has no counterpart.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

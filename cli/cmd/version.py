@@ -1,7 +1,5 @@
 """``mk8s version``: prints the client and server versions. Upstream: ``kubectl/pkg/cmd/version``."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``mk8s wait``: waits for a condition, a JSONPath value, creation or deletion. Upstream: ``kubectl/pkg/cmd/wait``."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import time

@@ -38,7 +38,7 @@ _EXEC_PROTOCOLS = ["v5.channel.k8s.io", "v4.channel.k8s.io"]
 #: Pieces of input that may wait for a shell that does not read; a paste is one piece.
 _MAX_INPUT = 4096
 
-_Input = asyncio.Queue[tuple[int, bytes]]
+type _Input = asyncio.Queue[tuple[int, bytes]]
 
 
 class _RunningCall(NamedTuple):

@@ -1,7 +1,5 @@
 """Starts the gateway, opens a browser, and serves until interrupted."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,7 @@
 """Gives the page what ``mk8s describe`` prints about an object, cut into its top-level fields."""
 
 import textwrap
-from typing import Any
+from typing import Any, override
 
 from minik8s.cli.dashboard import secrets
 from minik8s.cli.describers import describer_of
@@ -21,6 +21,7 @@ class _FieldWriter(PrefixWriter):
         super().__init__()
         self._fields: list[tuple[str, list[str]]] = []
 
+    @override
     def line(self, level: int, *cells: Any) -> None:
         super().line(level, *cells)
         line = self._lines.pop()

@@ -7,7 +7,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.writer import PrefixWriter
 from minik8s.cli.util.session import Session
 
-Describer = Callable[[Session, Object, PrefixWriter], Awaitable[None]]
+type Describer = Callable[[Session, Object, PrefixWriter], Awaitable[None]]
 
 #: (API group, kind) -> ``module:function``; every other kind is described generically.
 DESCRIBERS = {

@@ -1,7 +1,5 @@
 """Write ``etcd``, ``kube-apiserver`` and ``kubectl`` as scripts that run minik8s, and print their directory."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import shlex

@@ -1,7 +1,5 @@
 """``mk8s federation get``: asks all members at once, and prints their answers as one. Upstream: ``karmadactl get``."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from typing import NamedTuple

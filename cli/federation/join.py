@@ -1,7 +1,5 @@
 """``mk8s federation join`` and ``unjoin``. Upstream: the same commands of ``karmadactl``."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import os

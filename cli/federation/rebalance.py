@@ -1,7 +1,5 @@
 """``mk8s federation rebalance``. Upstream: Karmada's WorkloadRebalancer, which sets the same field of the binding."""
 
-from __future__ import annotations
-
 import time
 
 from minik8s.apimachinery import meta

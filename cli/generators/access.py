@@ -1,7 +1,5 @@
 """The ``create`` subcommands for service accounts, tokens, roles and role bindings."""
 
-from __future__ import annotations
-
 import sys
 
 from minik8s.apimachinery.meta import Object

@@ -1,7 +1,5 @@
 """The ``create`` subcommands for ConfigMaps, Secrets, namespaces, quotas, priority classes and disruption budgets."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """The ``create`` subcommands for Services and Ingresses."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Merges the JSON of ``--overrides`` into a generated object."""
 
-from __future__ import annotations
-
 import orjson
 
 from minik8s.apimachinery.meta import Object

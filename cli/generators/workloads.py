@@ -1,7 +1,5 @@
 """The ``create`` subcommands for Deployments, Jobs and CronJobs."""
 
-from __future__ import annotations
-
 import re
 
 from minik8s.apimachinery.meta import Object

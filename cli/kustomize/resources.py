@@ -4,7 +4,7 @@ Upstream: ``api/resource``, ``api/resmap`` and ``kyaml/resid``.
 """
 
 from collections.abc import Callable, Iterable
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import SelectorError, parse_labels
@@ -75,6 +75,7 @@ class ResourceId(NamedTuple):
         """
         return ResourceId(self.gvk, self.name, self.effective_namespace)
 
+    @override
     def __str__(self) -> str:
         group, version, kind = self.gvk
         return f"{kind}.{version or '[noVer]'}.{group or '[noGrp]'}/{self.name}.{self.namespace or '[noNs]'}"
@@ -120,6 +121,7 @@ class Resource:
         current = self.id.key
         return [*(old._replace(gvk=current.gvk._replace(kind=old.gvk.kind)) for old in self.previous), current]
 
+    @override
     def __str__(self) -> str:
         return str(self.id)
 

@@ -1,7 +1,5 @@
 """``mk8s clusters``: lists the clusters on this machine."""
 
-from __future__ import annotations
-
 import sys
 
 import orjson

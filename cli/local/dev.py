@@ -1,7 +1,5 @@
 """``mk8s dev``: runs one component of a cluster in this terminal, from the present source."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 import os

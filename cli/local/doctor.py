@@ -1,7 +1,5 @@
 """``mk8s doctor``: runs the preflight checks of ``mk8s up`` without starting a cluster, and probes running ones."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

@@ -1,7 +1,5 @@
 """``mk8s down``: stops a cluster, removes it, or takes this machine out of it."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

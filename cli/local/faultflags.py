@@ -6,7 +6,7 @@ from typing import Literal
 from minik8s.cli import flags
 from minik8s.cli.flags import FlagError, Options
 
-Seed = int | Literal["random"]
+type Seed = int | Literal["random"]
 
 WATCH_KINDS = ("delay", "close", "expire")
 ALL_KINDS = (*WATCH_KINDS, "stale", "conflict", "throttle", "timeout")

@@ -1,7 +1,5 @@
 """The arguments and output of ``mk8s kill``, ``pause``, ``resume`` and ``partition`` (:mod:`operations.faults`)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from minik8s.cli import flags

@@ -1,7 +1,5 @@
 """``mk8s image``: loads, builds, pulls, lists and removes images on the cluster's nodes."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """The output of ``mk8s join`` and ``mk8s token``. Upstream: ``kubeadm join`` and ``kubeadm token``."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import sys

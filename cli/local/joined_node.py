@@ -1,7 +1,5 @@
 """Implements ``mk8s up`` on a machine that joined a remote cluster with ``mk8s join``: it restarts the node."""
 
-from __future__ import annotations
-
 from minik8s.cli.local import up_config
 from minik8s.cli.local.clusterflags import ClusterFlags
 from minik8s.cluster import ClusterError

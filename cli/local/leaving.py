@@ -1,7 +1,5 @@
 """Takes a machine out of its cluster, for ``mk8s down --leave`` and ``--purge``."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

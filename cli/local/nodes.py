@@ -1,7 +1,5 @@
 """The output of ``mk8s node add``, ``node remove``, ``node shell`` and ``node cp``."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """``mk8s operator check``: runs :mod:`minik8s.operatorcheck.command`, and turns its errors into an exit code."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object

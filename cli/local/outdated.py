@@ -4,7 +4,7 @@ import sys
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.api import hollow
 from minik8s.apimachinery import meta
@@ -16,7 +16,7 @@ from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
 from minik8s.util import wait
 
 #: The digests of the current image, by full name.
-Digests = Mapping[str, Collection[str]]
+type Digests = Mapping[str, Collection[str]]
 
 _RESTARTABLE = ("Deployment", "StatefulSet", "DaemonSet")
 _ACTIVE = "status.phase!=Succeeded,status.phase!=Failed"
@@ -34,6 +34,7 @@ class Workload(NamedTuple):
     kind: str
     name: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.kind.lower()}/{self.name} in namespace {self.namespace}"
 

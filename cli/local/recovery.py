@@ -1,7 +1,5 @@
 """The output of ``mk8s backup``, ``mk8s store`` and ``mk8s rotate-ca``."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """How the local commands end on a signal or a failure, and name their cluster in advice."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import NoReturn

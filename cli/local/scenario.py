@@ -1,7 +1,5 @@
 """``mk8s scenario run``: runs a scenario file with a progress bar, and writes its report."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """``mk8s scenario simulate``: replaces this process with ``python -m minik8s.simulation``."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import TYPE_CHECKING

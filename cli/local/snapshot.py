@@ -1,7 +1,5 @@
 """The output of ``mk8s snapshot save``, ``restore``, ``ls`` and ``rm``."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """``mk8s status``: prints the processes, nodes and machines of a cluster."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Resolves the cluster and the components of a command that acts on their processes."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 

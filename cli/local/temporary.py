@@ -1,7 +1,5 @@
 """``mk8s with [flags of up] -- COMMAND``: runs a command with a temporary cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

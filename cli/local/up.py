@@ -1,7 +1,5 @@
 """``mk8s up``: starts a cluster, applies manifests, and says what to do next."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

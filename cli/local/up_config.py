@@ -1,7 +1,5 @@
 """Handles the ``--config``, ``--upstream``, ``--listen`` and ``--boot`` flags of ``mk8s up``."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from minik8s.cli.local.clusterflags import ClusterFlags

@@ -1,7 +1,5 @@
 """The output of ``mk8s upgrade``."""
 
-from __future__ import annotations
-
 import signal
 import sys
 

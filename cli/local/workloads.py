@@ -6,7 +6,7 @@ The counterpart of ``kubectl rollout status`` for several objects at once, with 
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, override
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.terminal import escaped
@@ -67,6 +67,7 @@ class Workload:
     namespace: str
     name: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.kind.lower()} {self.name}"
 
@@ -79,6 +80,7 @@ class Problem:
     reason: str
     message: str
 
+    @override
     def __str__(self) -> str:
         return escaped(": ".join(filter(None, (self.subject, self.reason, " ".join(self.message.split())))))
 

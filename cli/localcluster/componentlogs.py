@@ -1,7 +1,5 @@
 """``mk8s logs COMPONENT``: prints or follows the log of a local cluster's component."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 

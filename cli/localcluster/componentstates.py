@@ -21,7 +21,7 @@ from minik8s.kubeclient.config.kubeconfig import Config
 from minik8s.util.linux.privileges import has_root
 
 #: By the component's name.
-States = dict[str, ComponentState]
+type States = dict[str, ComponentState]
 
 
 def components(config: Config) -> States:

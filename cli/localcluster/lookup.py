@@ -1,7 +1,5 @@
 """Finds the local cluster that a kubeconfig or a command's flags refer to."""
 
-from __future__ import annotations
-
 import contextlib
 from pathlib import Path
 

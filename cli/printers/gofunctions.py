@@ -6,7 +6,7 @@ import operator
 import re
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 from urllib.parse import quote_plus
 
 from minik8s.apimachinery.jsonpath import go_float
@@ -24,6 +24,7 @@ class TemplateError(Exception):
         super().__init__(text)
         self.line = line
 
+    @override
     def __str__(self) -> str:
         return f"{self.line or 1}: {self.args[0]}"
 
@@ -34,6 +35,7 @@ class _Missing:
     def __bool__(self) -> bool:
         return False
 
+    @override
     def __repr__(self) -> str:
         return "<no value>"
 

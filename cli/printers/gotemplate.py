@@ -14,7 +14,7 @@ from minik8s.cli.printers.gosyntax import Node, Operand, Parser, Pipeline, Token
 __all__ = ["Node", "Template", "Token"]
 
 #: The variables, with one map for each enclosing block.
-_Scope = ChainMap[str, Any]
+type _Scope = ChainMap[str, Any]
 
 
 class _Jump(Exception):

@@ -1,7 +1,5 @@
 """Prints objects as tables, YAML, JSON, names, JSONPath, Go templates or custom columns."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys
@@ -19,7 +17,7 @@ from minik8s.util.formats import reader
 
 if TYPE_CHECKING:
     #: Renders a template, given the data and whether missing keys are allowed.
-    _Renderer = Callable[[Any, bool], str]
+    type _Renderer = Callable[[Any, bool], str]
 
 
 _BREAK = re.compile(r"[\f\n\r]")

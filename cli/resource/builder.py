@@ -2,8 +2,6 @@
 cli-runtime.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from minik8s.apimachinery.meta import Object

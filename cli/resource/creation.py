@@ -1,7 +1,5 @@
 """Creates and prints a generated object, for ``create KIND``, ``run``, ``expose`` and ``autoscale``."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import wraps
 from typing import Any
@@ -17,7 +15,7 @@ from minik8s.cli.util.errors import CliError, server_error_hint
 from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
 
-Generator = Callable[[Any], Object] | Callable[[Session, Any], Awaitable[Object]]
+type Generator = Callable[[Any], Object] | Callable[[Session, Any], Awaitable[Object]]
 
 
 def creates(what: str) -> Callable[[Generator], Callable[[Session, GeneratorFlags], Awaitable[int]]]:

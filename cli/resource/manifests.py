@@ -1,7 +1,5 @@
 """Reads the objects that ``-f`` and ``-k`` name: files, directories, URLs, standard input and kustomizations."""
 
-from __future__ import annotations
-
 import functools
 import os
 import sys

@@ -1,7 +1,5 @@
 """``--record``: stores the command line as an object's change cause. Upstream: ``RecordFlags`` in cli-runtime."""
 
-from __future__ import annotations
-
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import json_merge
 from minik8s.cli.flaggroups import GlobalOptions, RecordFlags, SubresourceFlags

@@ -4,8 +4,6 @@ Every write ends in :func:`_request`, which checks the shared flags and applies 
 client's writing methods anywhere else.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any, NamedTuple
 

@@ -1,11 +1,9 @@
 """Builds the client configuration from the kubeconfig and the flags that override it. Upstream: ``ConfigFlags``."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import AsyncIterator
-from typing import Any
+from typing import Any, override
 from urllib.parse import urlencode
 
 from minik8s.apimachinery.release import VERSION
@@ -118,6 +116,7 @@ class VerboseClient(Client):
 
     verbosity = REQUEST_LOG_LEVEL
 
+    @override
     async def request(self, method: str, path: str, **kwargs: Any) -> Response:
         from http import HTTPStatus  # noqa: PLC0415
 
@@ -144,6 +143,7 @@ class VerboseClient(Client):
             if self.verbosity >= RESPONSE_LOG_LEVEL:
                 print(content.decode(errors="replace"), file=sys.stderr)
 
+    @override
     def stream(self, path: str, **kwargs: Any) -> AsyncIterator[bytes]:
         print('"Request"', self._describe("GET", path, kwargs.get("params")), file=sys.stderr)
         return super().stream(path, **kwargs)

@@ -1,7 +1,5 @@
 """The environment of the programs that ``mk8s`` starts, in which kubectl reaches the cluster that ``mk8s`` acts on."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -4,7 +4,7 @@ Upstream: ``CheckErr`` in ``kubectl/pkg/cmd/util``.
 """
 
 import sys
-from typing import Any
+from typing import Any, override
 
 _FIRST_SERVER_ERROR = 500
 
@@ -93,6 +93,7 @@ class Failures:
         """Record an error. ``doing`` describes the operation, such as ``creating "web.yaml"``."""
         self._errors.append((error, doing))
 
+    @override
     def __str__(self) -> str:
         return ", ".join(str(error) for error, _ in self._errors)
 

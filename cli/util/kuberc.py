@@ -9,7 +9,7 @@ from minik8s.cli.util.errors import CliError, print_error
 from minik8s.util.formats import reader
 from minik8s.util.formats.shapes import mismatch
 
-Preference = dict[str, Any]
+type Preference = dict[str, Any]
 
 API_VERSION = "kubectl.config.k8s.io/v1beta1"
 POLICIES = ("AllowAll", "DenyAll", "Allowlist")

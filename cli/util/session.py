@@ -5,8 +5,6 @@ A command is ``async def command(session, options) -> int`` with :func:`cli.comm
 and turns every expected failure into one ``error:`` line and exit code 1.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import os
@@ -35,7 +33,7 @@ from minik8s.util.formats.reader import ReadError
 if TYPE_CHECKING:
     from minik8s.kubeclient.config.kubeconfig import Config
 
-Command = Callable[["Session", Any], Coroutine[Any, Any, int]]
+type Command = Callable[[Session, Any], Coroutine[Any, Any, int]]
 
 _DEFAULT_TIMEOUT = 30.0
 #: Stands for ``--request-timeout=0``: a week.

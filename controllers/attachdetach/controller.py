@@ -7,6 +7,7 @@ PersistentVolumes with the same driver and handle are one volume, and share thei
 
 import asyncio
 import re
+from typing import override
 
 from minik8s.api.pod import is_terminal
 from minik8s.api.volumes import claims_of
@@ -68,6 +69,7 @@ class AttachDetachController(BaseController):
         self.attachments.on_any(self._attachment_changed)
         self.drivers.on_any(lambda driver: self._enqueue_all())
 
+    @override
     async def run(self) -> None:
         await self._has_csi_volumes.wait()
         self.informers += [self.attachments, self.drivers]
@@ -136,6 +138,7 @@ class AttachDetachController(BaseController):
 
     # --- sync of one volume
 
+    @override
     async def reconcile(self, key: str) -> None:
         if key.startswith(_NODE_KEY_PREFIX):
             await self._update_node_status(key.removeprefix(_NODE_KEY_PREFIX))

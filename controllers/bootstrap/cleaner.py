@@ -1,6 +1,7 @@
 """Deletes expired bootstrap tokens. The API server rejects them even before they are deleted."""
 
 import math
+from typing import override
 
 from minik8s.api import bootstraptokens as tokens
 from minik8s.apimachinery import meta
@@ -18,6 +19,7 @@ class TokenCleaner(BaseController):
         self.api = self.client.resource("v1", "secrets")
         self.secrets.on_any(lambda secret: self.queue.add(meta.key(secret)))
 
+    @override
     async def reconcile(self, key: str) -> None:
         secret = self.secrets.get(key)
         if secret is None or meta.is_deleting(secret):

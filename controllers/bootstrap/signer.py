@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Iterable
+from typing import override
 
 from minik8s.api import bootstraptokens as tokens
 from minik8s.apimachinery import meta
@@ -53,6 +54,7 @@ class BootstrapSigner(BaseController):
         for informer in (self.secrets, self.maps):
             informer.on_any(lambda _: self.queue.add(f"{tokens.INFO_NAMESPACE}/{tokens.INFO}"))
 
+    @override
     async def reconcile(self, key: str) -> None:
         info = self.maps.get(key)
         if info is None:

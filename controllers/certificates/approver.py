@@ -2,6 +2,7 @@
 
 import logging
 import re
+from typing import override
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
@@ -35,6 +36,7 @@ class CSRApprovingController(BaseController):
             for request in self.requests.list():
                 self.queue.add(meta.name(request))
 
+    @override
     async def reconcile(self, key: str) -> None:
         request = self.requests.get(key)
         if request is None or (request.get("status") or {}).get("certificate"):

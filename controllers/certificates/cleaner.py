@@ -4,6 +4,7 @@ import asyncio
 import base64
 import datetime
 import logging
+from typing import override
 
 from minik8s.apimachinery.meta import Object, parse_time
 from minik8s.controllers.loop import BaseController, Context
@@ -49,6 +50,7 @@ class CSRCleanerController(BaseController):
         self.requests = self.watch("certificates.k8s.io/v1", "certificatesigningrequests")
         self.api = self.client.resource("certificates.k8s.io/v1", "certificatesigningrequests")
 
+    @override
     async def run(self) -> None:
         await asyncio.gather(*(informer.wait_synced() for informer in self.informers))
         while True:

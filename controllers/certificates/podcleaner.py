@@ -3,6 +3,8 @@
 Upstream: ``pkg/controller/certificates/cleaner/pcrcleaner.go``.
 """
 
+from typing import override
+
 from minik8s.apimachinery import meta
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError
@@ -21,6 +23,7 @@ class PCRCleanerController(BaseController):
         self.api = self.client.resource("certificates.k8s.io/v1", "podcertificaterequests")
         self.requests.on_any(lambda request: self.queue.add(meta.key(request)))
 
+    @override
     async def reconcile(self, key: str) -> None:
         request = self.requests.get(key)
         if request is None or meta.is_deleting(request):

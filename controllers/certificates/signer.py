@@ -4,6 +4,7 @@ condition.
 
 import base64
 import datetime
+from typing import override
 
 from minik8s.apimachinery import meta
 from minik8s.controllers.certificates import requests as csr
@@ -22,6 +23,7 @@ class CSRSigningController(BaseController):
         self.api = self.client.resource("certificates.k8s.io/v1", "certificatesigningrequests")
         self.requests.on_any(lambda request: self.queue.add(request["metadata"]["name"]))
 
+    @override
     async def reconcile(self, key: str) -> None:
         request = self.requests.get(key)
         if request is None or (request.get("status") or {}).get("certificate"):

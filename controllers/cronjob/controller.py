@@ -1,7 +1,7 @@
 """The CronJob controller: watches CronJobs and their Jobs, wakes up when one is due, and applies the plan."""
 
 from contextlib import suppress
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.cron import Schedule, ScheduleError
@@ -54,6 +54,7 @@ class CronJobController(BaseController):
         if owner is not None and owner["kind"] == "CronJob":
             self.queue.add(f"{meta.namespace(job)}/{owner['name']}")
 
+    @override
     async def reconcile(self, key: str) -> None:
         cronjob = self.cronjobs.get(key)
         if cronjob is None or skip_if_managed_elsewhere(cronjob, self.events):

@@ -1,6 +1,7 @@
 """The DaemonSet controller: watches DaemonSets, Nodes and pods, and applies the plan."""
 
 from collections.abc import Mapping
+from typing import override
 
 import orjson
 
@@ -94,6 +95,7 @@ class DaemonSetController(BaseController):
 
     # --- sync
 
+    @override
     async def reconcile(self, key: str) -> None:
         owner = self.sets.get(key)
         if owner is None or skip_if_managed_elsewhere(owner, self.events) or meta.is_deleting(owner):

@@ -1,5 +1,7 @@
 """The Deployment controller: watches Deployments, their ReplicaSets and pods, and applies the plan."""
 
+from typing import override
+
 from minik8s.api.pod import is_terminal
 from minik8s.apimachinery import meta, v1
 from minik8s.controllers.deployment import status, template
@@ -53,6 +55,7 @@ class DeploymentController(BaseController):
         if key and deployment and (deployment["spec"].get("strategy") or {}).get("type") == "Recreate":
             self.queue.add(key)
 
+    @override
     async def reconcile(self, key: str) -> None:
         deployment = self.deployments.get(key)
         if deployment is None or skip_if_managed_elsewhere(deployment, self.events):

@@ -7,7 +7,7 @@ from minik8s.apimachinery import v1
 from minik8s.controllers.deployment import revision
 from minik8s.controllers.util.intorstr import scaled
 
-_Count = Literal["replicas", "readyReplicas", "availableReplicas", "terminatingReplicas"]
+type _Count = Literal["replicas", "readyReplicas", "availableReplicas", "terminatingReplicas"]
 
 
 def replicas_of(obj: v1.Deployment | v1.ReplicaSet) -> int:

@@ -4,6 +4,7 @@ import asyncio
 import logging
 import math
 from collections import OrderedDict
+from typing import override
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.errors import quote
@@ -40,7 +41,7 @@ _METADATA_FIELDS = ("name", "namespace", "uid", "resourceVersion", "ownerReferen
 
 #: Cache key of an owner lookup: the reference's uid, apiVersion, kind and name, and the dependent's namespace. The uid
 #: alone is not enough: a tenant could pair another's uid with a wrong name and get that owner cached as absent.
-OwnerKey = tuple[str, str, str, str, str]
+type OwnerKey = tuple[str, str, str, str, str]
 
 
 class GarbageCollector(BaseController):
@@ -79,6 +80,7 @@ class GarbageCollector(BaseController):
                 monitored.setdefault((resource.group, resource.plural), resource)
         return list(monitored.values())
 
+    @override
     async def run(self) -> None:
         await asyncio.sleep(_HEAD_START)
         async with asyncio.TaskGroup() as group:
@@ -182,6 +184,7 @@ class GarbageCollector(BaseController):
 
     # --- decisions
 
+    @override
     async def reconcile(self, key: str) -> None:
         entry = self.graph.get(key)
         if entry is None:

@@ -4,6 +4,7 @@ It does no I/O. Each update returns the uids of the objects that the collector m
 """
 
 from dataclasses import dataclass, field
+from typing import override
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
@@ -47,6 +48,7 @@ class Entry:
         """Return whether this object's reference to the ``owner`` uid sets ``blockOwnerDeletion``."""
         return any(r["uid"] == owner and r.get("blockOwnerDeletion") for r in self.owners)
 
+    @override
     def __str__(self) -> str:
         prefix = f"{self.namespace}/" if self.namespace else ""
         return f"{self.resource.kind} {prefix}{self.name}"

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from minik8s.apimachinery.meta import Object
 
 #: A time, and a number of replicas.
-Moment = tuple[float, int]
+type Moment = tuple[float, int]
 #: The longest window and period that an autoscaler may have, in seconds.
 _MAX_WINDOW = 3600.0
 

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Callable
+from typing import override
 
 from minik8s.apimachinery import meta, selectors, v1
 from minik8s.apimachinery.meta import Object
@@ -90,6 +91,7 @@ class HorizontalController(BaseController):
         self.histories.pop(meta.key(hpa), None)
         self.selectors.discard(meta.key(hpa))
 
+    @override
     async def reconcile(self, key: str) -> None:
         hpa = self.autoscalers.get(key)
         if hpa is None:

@@ -1,5 +1,7 @@
 """The Job controller: watches Jobs and their pods, and applies the plan."""
 
+from typing import override
+
 import orjson
 
 from minik8s.apimachinery import meta, v1
@@ -87,6 +89,7 @@ class JobController(BaseController):
 
     # --- sync
 
+    @override
     async def reconcile(self, key: str) -> None:
         if key.startswith("orphan/"):
             await self._free_orphan(key.removeprefix("orphan/"))

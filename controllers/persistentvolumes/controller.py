@@ -1,5 +1,7 @@
 """The PersistentVolume controller: syncs volumes and claims one at a time, applying the steps from :mod:`.plan`."""
 
+from typing import override
+
 from minik8s.api import volumes
 from minik8s.api.classes import default_storage_class
 from minik8s.api.pod import is_terminal
@@ -93,6 +95,7 @@ class PersistentVolumeController(BaseController):
         if is_available and volume["spec"].get("claimRef") is None:
             self.queue.add_after(_ALL_PENDING_KEY, _BATCH_SECONDS)
 
+    @override
     async def reconcile(self, key: str) -> None:
         if key == _ALL_PENDING_KEY:
             for waiting in self._claim_informer.by_index("waiting", ""):

@@ -3,6 +3,8 @@
 It resizes nothing itself. That is done by the CSI resizer or, for the StorageClass ``standard``, by :mod:`.local`.
 """
 
+from typing import override
+
 from minik8s.api import volumes
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -28,6 +30,7 @@ class ExpandController(BaseController):
         if old["spec"] != new["spec"]:
             self._enqueue_claim(new)
 
+    @override
     async def reconcile(self, key: str) -> None:
         claim = self.claims.get(key)
         volume = self.volumes.get(claim["spec"].get("volumeName") or "") if claim else None

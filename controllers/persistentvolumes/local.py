@@ -13,7 +13,7 @@ import asyncio
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from minik8s.api import hollow, volumes
 from minik8s.apimachinery import meta, v1
@@ -75,6 +75,7 @@ class LocalProvisioner(BaseController):
         if meta.annotations(volume).get(volumes.PROVISIONED_BY) == PROVISIONER:
             self.queue.add(meta.key(volume))
 
+    @override
     async def reconcile(self, key: str) -> None:
         if "/" in key:
             claim = self.claims.get(key)

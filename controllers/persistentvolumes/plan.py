@@ -68,8 +68,8 @@ class Mismatch:
     claim_event: Event
 
 
-ClaimStep = Phase | Bind | Provision
-VolumeStep = Phase | Reclaim | Unbind | Finish | Mismatch
+type ClaimStep = Phase | Bind | Provision
+type VolumeStep = Phase | Reclaim | Unbind | Finish | Mismatch
 
 _NOTHING_TO_BIND = Event(
     "Normal", "FailedBinding", "no persistent volumes available for this claim and no storage class is set"

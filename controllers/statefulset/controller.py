@@ -1,6 +1,7 @@
 """The StatefulSet controller: watches StatefulSets, pods and claims, and applies the plan."""
 
 from collections.abc import Iterable
+from typing import override
 
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, OwnerReference
@@ -68,6 +69,7 @@ class StatefulSetController(BaseController):
         self.revisions.forget(meta.uid(owner))
         self.throttle.forget(meta.key(owner))
 
+    @override
     async def reconcile(self, key: str) -> None:
         owner = self.sets.get(key)
         if owner is None or skip_if_managed_elsewhere(owner, self.events):

@@ -2,7 +2,7 @@
 
 import builtins
 from copy import deepcopy
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery.meta import ObjectT
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, Informer, InformerFactory, UpdateHandler
@@ -17,16 +17,20 @@ class CopyingInformer(Informer[ObjectT]):
     def __getattr__(self, name: str) -> Any:
         return getattr(self._shared, name)
 
+    @override
     def get(self, key: str) -> ObjectT | None:
         return deepcopy(self._shared.get(key))
 
+    @override
     def list(self, namespace: str | None = None) -> builtins.list[ObjectT]:
         # One by one: cached replicas share their equal parts, and so would the items of a copied list.
         return [deepcopy(obj) for obj in self._shared.list(namespace)]
 
+    @override
     def by_index(self, name: str, value: str) -> builtins.list[ObjectT]:
         return [deepcopy(obj) for obj in self._shared.by_index(name, value)]
 
+    @override
     def on(
         self,
         add: AddHandler[ObjectT] | None = None,
@@ -35,6 +39,7 @@ class CopyingInformer(Informer[ObjectT]):
     ) -> None:
         self._shared.on(_with_copies(add), _with_copies(update), _with_copies(delete))
 
+    @override
     async def on_in_slices(
         self, add: AddHandler[ObjectT], update: UpdateHandler[ObjectT], delete: DeleteHandler[ObjectT]
     ) -> None:
@@ -50,9 +55,11 @@ class CopyingFactory(InformerFactory):
     def __getattr__(self, name: str) -> Any:
         return getattr(self._shared, name)
 
+    @override
     def informer(self, api_version: str, plural: str, **filters: Any) -> Informer[ObjectT]:
         return CopyingInformer(self._shared.informer(api_version, plural, **filters))
 
+    @override
     def existing(self, api_version: str, plural: str) -> Informer[ObjectT] | None:
         informer: Informer[ObjectT] | None = self._shared.existing(api_version, plural)
         return None if informer is None else CopyingInformer(informer)

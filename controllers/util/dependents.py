@@ -13,7 +13,7 @@ from minik8s.controllers.util.expectations import ControllerExpectations
 from minik8s.kubeclient import Informer, labelindex
 
 #: The kinds whose controllers own other objects.
-Workload = v1.DaemonSet | v1.Deployment | v1.Job | v1.ReplicaSet | v1.StatefulSet
+type Workload = v1.DaemonSet | v1.Deployment | v1.Job | v1.ReplicaSet | v1.StatefulSet
 
 
 def selector_of(owner: Workload | v1.PodDisruptionBudget) -> Selector:

@@ -20,7 +20,7 @@ HASH_LABEL = "controller.kubernetes.io/hash"
 #: HASH_LABEL.
 POD_LABEL = "controller-revision-hash"
 _DEFAULT_HISTORY_LIMIT = 10
-_Owner = v1.DaemonSet | v1.StatefulSet
+type _Owner = v1.DaemonSet | v1.StatefulSet
 
 
 def data_of(owner: _Owner) -> Object:

@@ -12,8 +12,8 @@ from minik8s.etcd_raft.tlsinfo import Context, reloading
 from minik8s.net.grpc.client import Channel, ClientStream, UnaryCall
 from minik8s.net.grpc.status import RpcError
 
-Metadata = Iterable[tuple[str, str]]
-_Verify = Callable[[UnaryCall], Awaitable[None]]
+type Metadata = Iterable[tuple[str, str]]
+type _Verify = Callable[[UnaryCall], Awaitable[None]]
 
 
 class Stream:

@@ -30,7 +30,7 @@ _FREELIST = 0x10
 _IS_BUCKET = 0x01
 _MAX_ITEMS = 0xFFFF
 
-Item = tuple[bytes, bytes]
+type Item = tuple[bytes, bytes]
 
 
 class FormatError(Exception):

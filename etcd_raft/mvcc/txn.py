@@ -279,7 +279,7 @@ def _check_ops(request: Any, room: int) -> int:
     return writes
 
 
-_Interval = tuple[bytes, bytes]
+type _Interval = tuple[bytes, bytes]
 
 
 def _check_intervals(ops: Sequence[Any]) -> tuple[set[bytes], list[_Interval]]:

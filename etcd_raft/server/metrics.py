@@ -38,7 +38,7 @@ def render(api: Api) -> str:
     return "\n".join(lines) + "\n"
 
 
-_Row = tuple[str, str, float]
+type _Row = tuple[str, str, float]
 
 
 def _server(api: Api) -> Iterable[_Row]:

@@ -16,7 +16,7 @@ from minik8s.kubelet.container.expansion import SizeBudget, expand
 from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.container.resources import effective_limits, limits, requests
 
-Lookup = Callable[[str, str], Object | None]  # (kind, name) in the pod's namespace
+type Lookup = Callable[[str, str], Object | None]  # (kind, name) in the pod's namespace
 _INVALID_BYTE = re.compile("[\udc80-\udcff]")  # as the error handler surrogateescape decodes it
 _GO_ESCAPES = {'"': '"', "\\": "\\", "\n": "n", "\r": "r", "\t": "t", "\a": "a", "\b": "b", "\f": "f", "\v": "v"}
 

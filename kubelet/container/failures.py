@@ -1,6 +1,7 @@
 """Defines the errors of starting a container, which its status shows as ``waiting.reason`` and ``waiting.message``."""
 
 from dataclasses import dataclass
+from typing import override
 
 CREATE_CONFIG = "CreateContainerConfigError"
 CREATE = "CreateContainerError"
@@ -23,6 +24,7 @@ class ContainerFailure(Exception):
     message: str
     retry_in: float = 10.0
 
+    @override
     def __str__(self) -> str:
         return self.message
 

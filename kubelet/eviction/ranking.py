@@ -9,7 +9,7 @@ from minik8s.kubelet.container.resources import pod_requests, requests
 from minik8s.kubelet.thresholds import Observations, Threshold
 
 #: Container name -> its usage of one resource. The key ``""`` holds pod-level usage, such as volumes.
-Use = Mapping[str, int]
+type Use = Mapping[str, int]
 
 _REQUESTABLE = ("memory", "ephemeral-storage")
 _UNMEASURED = 0

@@ -1,5 +1,7 @@
 """Replacements for the kubelet's managers that need a machine: volumes, devices, probes and lifecycle hooks."""
 
+from typing import override
+
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubelet.criapi import ContainerStatus, Device, Mount
@@ -84,6 +86,7 @@ class FakeDevices:
 class FakeProber(ProbeManager):
     """Schedules probes as a real node does, but each succeeds without a connection and stops once it has passed."""
 
+    @override
     async def run_probe(self, probe: ProbeWorker, *, quiet: bool) -> ProbeResult:
         """Return a success."""
         probe.resting = probe.in_a_row + 1 >= probe.success_threshold
@@ -93,6 +96,7 @@ class FakeProber(ProbeManager):
 class FakeHooks(HandlerRunner):
     """Runs ``sleep`` hooks, and lets ``exec`` and ``httpGet`` hooks succeed at once."""
 
+    @override
     async def run(self, handler: v1.LifecycleHandler, uid: str, container: v1.Container, container_id: str) -> None:
         """Run one hook of a container in pod ``uid``."""
         if "exec" not in handler and "httpGet" not in handler:
@@ -102,6 +106,7 @@ class FakeHooks(HandlerRunner):
 class InstantProber(FakeProber):
     """Lets each probe succeed as soon as its container runs, for ``--probe-delays=false``."""
 
+    @override
     def _start_worker(self, key: ProbeKey, pod: v1.Pod, container: v1.Container, status: ContainerStatus) -> None:
         _, _, kind = key
         eager = container.copy()

@@ -7,6 +7,7 @@ the hollow runtime loses no event, so there is no relist and no resync.
 import asyncio
 import logging
 from functools import partial
+from typing import override
 
 from minik8s.api import hollow
 from minik8s.apimachinery import v1
@@ -55,6 +56,7 @@ _LEASE_BATCHES = 50
 class _AnyHandler(RuntimeClasses):
     """A hollow node runs nothing, so it can pretend to have every runtime."""
 
+    @override
     def _supports(self, handler: str) -> bool:
         return True
 

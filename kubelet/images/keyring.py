@@ -12,7 +12,7 @@ from typing import Any
 from minik8s.images.references import Reference
 
 #: ``username`` and ``password``, as ``ImageService.pull_image`` takes them.
-Credential = dict[str, str]
+type Credential = dict[str, str]
 
 _DOCKER_HUB = ("index.docker.io", "registry-1.docker.io")
 

@@ -7,6 +7,7 @@ CRI's ``PullImage`` has no progress channel, so the tracker travels in a context
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from typing import override
 
 from minik8s.util.formats.sizes import megabytes
 
@@ -27,6 +28,7 @@ class PullProgress:
             size = self._layers[layer][1]
             self._layers[layer] = size if downloaded is None else min(downloaded, size), size
 
+    @override
     def __str__(self) -> str:
         """For example ``12.0 of 48.0 MB (25%)``; empty until a size is known."""
         layers = list(self._layers.values())  # another thread may add one

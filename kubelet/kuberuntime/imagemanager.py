@@ -32,10 +32,10 @@ from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 
-RecordContainerEvent = Callable[[str, str, str], None]  # (Normal|Warning, reason, message)
-RecordAnnotatedEvent = Callable[[str, str, str, dict[str, str]], None]
+type RecordContainerEvent = Callable[[str, str, str], None]  # (Normal|Warning, reason, message)
+type RecordAnnotatedEvent = Callable[[str, str, str, dict[str, str]], None]
 #: Receives the container's waiting message while its image is pulled, and "" when the pull has ended.
-OnProgress = Callable[[str], None]
+type OnProgress = Callable[[str], None]
 
 #: How long a failed pull shows as ErrImagePull before it shows as ImagePullBackOff.
 _ERROR_SHOWN_SECONDS = 2.0

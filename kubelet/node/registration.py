@@ -43,7 +43,7 @@ _CONDITION_EVENTS = {
     ("PIDPressure", "False"): "NodeHasSufficientPID",
 }
 
-_OnAdopt = Callable[[v1.Node], Awaitable[None]]
+type _OnAdopt = Callable[[v1.Node], Awaitable[None]]
 
 
 class NodeRegistration:

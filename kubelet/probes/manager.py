@@ -34,7 +34,7 @@ from minik8s.kubelet.probes.metrics import ProbeMetrics
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from minik8s.util.world import current_world
 
-RecordProbeEvent = Callable[[v1.Pod, v1.Container, str, str, str], None]  # (pod, container, type, reason, message)
+type RecordProbeEvent = Callable[[v1.Pod, v1.Container, str, str, str], None]  # (pod, container, type, reason, message)
 
 log = logging.getLogger(__name__)
 
@@ -50,7 +50,7 @@ _MAX_TRIES = 3
 #: The field of a container's status that shows each probe's result.
 _STATUS_FIELDS = {ProbeType.READINESS: "ready", ProbeType.STARTUP: "started"}
 
-ProbeKey = tuple[str, str, ProbeType]  # pod UID, container ID and probe type
+type ProbeKey = tuple[str, str, ProbeType]  # pod UID, container ID and probe type
 
 
 class ProbeWorker:

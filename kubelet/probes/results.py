@@ -4,7 +4,7 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Literal
 
-_Field = Literal["livenessProbe", "readinessProbe", "startupProbe"]
+type _Field = Literal["livenessProbe", "readinessProbe", "startupProbe"]
 _FIELDS: dict[str, _Field] = {"Liveness": "livenessProbe", "Readiness": "readinessProbe", "Startup": "startupProbe"}
 
 

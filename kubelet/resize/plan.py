@@ -17,7 +17,7 @@ from minik8s.kubelet.container.resources import pod_requests
 PENDING = "PodResizePending"
 IN_PROGRESS = "PodResizeInProgress"
 _NAMES = ("cpu", "memory")
-Resources = dict[str, v1.ResourceRequirements]  # by the container's name
+type Resources = dict[str, v1.ResourceRequirements]  # by the container's name
 
 
 def resizable(pod: v1.Pod) -> list[v1.Container]:

@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.componentbase.options import TlsOptions
 from minik8s.componentbase.serving import connection
 
-Subject = dict[str, list[str]]
+type Subject = dict[str, list[str]]
 
 
 class Protocol(connection.Protocol):

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from minik8s.kubelet.server.host import Host
 
 log = logging.getLogger(__name__)
-Handler = Callable[[Request], Awaitable[Response]]
+type Handler = Callable[[Request], Awaitable[Response]]
 _TEXT = "text/plain; version=0.0.4; charset=utf-8"
 
 

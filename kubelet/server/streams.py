@@ -5,7 +5,7 @@ import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
-from typing import Any
+from typing import Any, override
 
 import orjson
 from starlette.requests import Request
@@ -25,13 +25,14 @@ from minik8s.util.strconv import parse_bool
 
 log = logging.getLogger(__name__)
 
-Handler = Callable[[Request], Awaitable[Response]]
-OpenSession = Callable[[StreamOptions], Awaitable[ExecSession]]
+type Handler = Callable[[Request], Awaitable[Response]]
+type OpenSession = Callable[[StreamOptions], Awaitable[ExecSession]]
 
 
 class _Hijacked(Response):
     """A response that sends nothing, because the connection was hijacked for an upgrade."""
 
+    @override
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         return
 

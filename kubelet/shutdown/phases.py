@@ -8,7 +8,7 @@ from minik8s.apimachinery import v1
 CRITICAL = 2_000_000_000  # the lowest system-critical priority
 
 #: Minimum priority -> grace period in seconds.
-Periods = Mapping[int, int]
+type Periods = Mapping[int, int]
 
 
 def periods(all_pods: float, critical_pods: float) -> Periods:

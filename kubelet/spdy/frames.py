@@ -43,7 +43,7 @@ _STREAM_ID_MASK = 0x7FFFFFFF
 MAX_FRAME = 1 << 24
 _MAX_HEADERS = 1 << 16  # decompressed; Kubernetes' headers are under a hundred bytes
 
-Headers = dict[str, str]
+type Headers = dict[str, str]
 
 
 class SpdyError(Exception):

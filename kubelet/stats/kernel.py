@@ -13,9 +13,9 @@ from minik8s.util.linux import mounts
 from minik8s.util.linux.cgroups import Hierarchies
 
 #: (metric name, the value of its own label such as ``device``, or "") -> value.
-Values = dict[tuple[str, str], float]
+type Values = dict[tuple[str, str], float]
 #: ``cpu``, ``memory`` or ``io`` -> ``some`` or ``full`` -> ``total`` in microseconds, and averages in percent.
-Pressure = dict[str, dict[str, dict[str, float]]]
+type Pressure = dict[str, dict[str, dict[str, float]]]
 
 #: The machine's files, for a kubelet in a container that shares the machine's processes, as under Compose.
 HOST_ROOT = "/proc/1/root"

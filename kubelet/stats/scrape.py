@@ -1,7 +1,7 @@
 """Collects the samples of one scrape, and renders them in Prometheus's text format."""
 
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from prometheus_client import Metric, generate_latest
 from prometheus_client.registry import Collector
@@ -33,6 +33,7 @@ class Scrape(Collector):
         seconds = None if at is None else (at // 1_000_000 + 0.5) / 1000
         self._metrics[family].add_sample(family.name + suffix, labels, value, seconds)
 
+    @override
     def collect(self) -> Iterable[Metric]:
         """Return the families in order of their names."""
         return [self._metrics[family] for family in sorted(self._metrics)]

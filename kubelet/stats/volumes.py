@@ -5,7 +5,7 @@ import contextlib
 import logging
 from collections.abc import Iterable
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.api.volumes import claims_of
 from minik8s.apimachinery import meta, v1
@@ -38,6 +38,7 @@ class _DriverStatsCache(FsStatsCache):
         super().__init__(inodes=True, max_age=60.0)  # upstream's --volume-stats-agg-period
         self._csi = csi
 
+    @override
     async def _read(self, paths: set[Path]) -> dict[Path, FsStats]:
         stats = {}
 

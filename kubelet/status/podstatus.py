@@ -28,7 +28,7 @@ _UNSEEN_MESSAGE = (
     "Unable to get init container status from container runtime and pod has been initialized, "
     "treat it as exited normally"
 )
-_StatusList = Literal["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"]
+type _StatusList = Literal["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"]
 
 
 @dataclass(slots=True)

@@ -27,7 +27,7 @@ _DELIVERY_SECONDS = 30.0
 #: How long a pod's output is then discarded, since closing a socket with unread data would lose its unsent data.
 _DRAIN_SECONDS = 2.0
 
-Connect = Callable[[int], Awaitable[Any]]  # port -> (StreamReader, StreamWriter)
+type Connect = Callable[[int], Awaitable[Any]]  # port -> (StreamReader, StreamWriter)
 
 
 async def serve_spdy(connection: SpdyConnection, connect: Connect) -> None:

@@ -32,7 +32,7 @@ class File:
     user: int | None = None
 
 
-Payload = Mapping[str, File]
+type Payload = Mapping[str, File]
 
 
 def write(directory: Path, payload: Payload, *, group: int | None = None) -> bool:

@@ -7,6 +7,7 @@ import os
 import posixpath
 from collections.abc import Sequence
 from pathlib import Path
+from typing import override
 
 from minik8s.kubelet.layout import PUBLIC_LOGS, PUBLIC_ROOT, Layout
 from minik8s.kubelet.network import cnifiles
@@ -43,6 +44,7 @@ class NodeFiles(HostPaths):
         ]
         super().__init__([*mounts, *node, self._logs])
 
+    @override
     def find(self, name: str) -> Path:
         path = normalize(name)
         mount = self._mount(path)
@@ -57,6 +59,7 @@ class NodeFiles(HostPaths):
         state = cnifiles.find(self._cni_files, path, any_state=True) if self._cni_files and self._runs_plugins else None
         return state or Path(name)
 
+    @override
     def place(self, name: str, kind: str) -> Path:
         machine_path = self.find(name)
         if kind not in CREATING_TYPES or self._mount(normalize(name)) is not None:
@@ -79,6 +82,7 @@ class NodeFiles(HostPaths):
             return found
         return None if os.path.lexists(path) else self._own_path(path)
 
+    @override
     def below(self, name: str) -> list[NodeMount]:
         prefix = normalize(name).rstrip("/") + "/"
         mounts = []

@@ -14,6 +14,7 @@ import os
 import posixpath
 from collections.abc import Sequence
 from pathlib import Path
+from typing import override
 
 from minik8s.kubelet.containerized import desktop, is_enabled, on_host
 from minik8s.kubelet.images.host import PROGRAMS
@@ -61,15 +62,18 @@ class OwnFiles(NodeFiles):
         super().__init__([*mounts, *self._unlisted, *_KERNEL, shm], layout, cni_files, runs_plugins=runs_plugins)
 
     @on_host()
+    @override
     def find(self, name: str) -> Path:
         return self._locate(self._resolve(name))
 
     @on_host()
+    @override
     def readonly(self, name: str) -> bool:
         path = self._resolve(name)
         return super().readonly(path) or self._is_machines(path)
 
     @on_host()
+    @override
     def place(self, name: str, kind: str) -> Path:
         found = self.find(name)
         is_own = found.is_relative_to(self._own)
@@ -85,12 +89,14 @@ class OwnFiles(NodeFiles):
             found.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         return found
 
+    @override
     def own_place(self, name: str) -> Path | None:
         path = self._resolve(name)
         is_kernels = self._mount(path) in _KERNEL
         return None if is_kernels or self._is_machines(path) else self._locate(path)
 
     @on_host()
+    @override
     def below(self, name: str) -> list[NodeMount]:
         """Return the innermost mount first, because a subPath leads into the first that contains it."""
         prefix = self._resolve(name).rstrip("/") + "/"

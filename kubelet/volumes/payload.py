@@ -11,8 +11,8 @@ from minik8s.kubelet.container.environment import field_value, resource_value
 from minik8s.kubelet.container.security import common_user, fs_group
 from minik8s.kubelet.volumes.atomic import File
 
-Lookup = Callable[[str, str], Object | None]  # (kind, name) in the pod's namespace
-Token = Callable[[ReadOnlyObject], str]  # a serviceAccountToken source -> a token
+type Lookup = Callable[[str, str], Object | None]  # (kind, name) in the pod's namespace
+type Token = Callable[[ReadOnlyObject], str]  # a serviceAccountToken source -> a token
 
 DEFAULT_MODE = 0o644
 #: A volume's size limit in bytes: a pod could project one 1 MB Secret key ten thousand times.

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 #: Address, protocol and number. The address ``0.0.0.0`` is every address.
-HostPort = tuple[str, str, int]
+type HostPort = tuple[str, str, int]
 _ANY = "0.0.0.0"
 
 

@@ -9,9 +9,9 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import ReadOnlyObject
 
 #: Takes a node's labels and its name.
-NodePredicate = Callable[[Mapping[str, str], str], bool]
+type NodePredicate = Callable[[Mapping[str, str], str], bool]
 #: Takes a label's value, or None if the node lacks the label.
-_ValuePredicate = Callable[[str | None], bool]
+type _ValuePredicate = Callable[[str | None], bool]
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 

@@ -11,7 +11,7 @@ from typing import Any, overload
 from minik8s.apimachinery.addresses import network as parse_network
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 
-Network = IPv4Network | IPv6Network
+type Network = IPv4Network | IPv6Network
 #: The ClusterRoleBinding by which 0.2.0 let kubelets read all Nodes with their own.
 FORMER_BINDING = "minik8s:node-routes"
 

@@ -13,7 +13,7 @@ from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.apimachinery.quantity import Quantity
 
-Amounts = dict[str, Quantity]
+type Amounts = dict[str, Quantity]
 
 
 def aggregate_resources[N: (int, Quantity)](

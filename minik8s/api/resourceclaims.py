@@ -12,7 +12,7 @@ FINALIZER = "resource.kubernetes.io/delete-protection"
 POD_CLAIM = "resource.kubernetes.io/pod-claim-name"
 
 #: Identifies a device by driver, pool and name.
-DeviceId = tuple[str, str, str]
+type DeviceId = tuple[str, str, str]
 
 
 class ClaimNotCreated(Exception):

@@ -7,7 +7,7 @@ Resource names are those of ``ResourceQuota.spec.hard``: ``requests.cpu``, ``ser
 
 import time
 from collections.abc import Callable, Iterable
-from typing import Any, Generic
+from typing import Any, Generic, override
 
 from minik8s.api.pod import is_terminal
 from minik8s.api.podresources import Amounts, add, amounts, pod_limits, pod_requests
@@ -77,17 +77,21 @@ class PodEvaluator(Evaluator[v1.Pod]):
         super().__init__("", "pods")
         self._clock = clock
 
+    @override
     def handles(self, operation: str, subresource: str) -> bool:
         return (operation, subresource) in (("CREATE", ""), ("UPDATE", "resize"))
 
+    @override
     def changes_scope(self, old: v1.Pod, new: v1.Pod) -> bool:
         return _is_terminating(old) != _is_terminating(new)
 
+    @override
     def tracks(self, name: str) -> bool:
         if name == self.count or name in _POD_NAMES:
             return True
         return name.startswith((_HUGE_PAGES, _REQUESTS + _HUGE_PAGES)) or _is_extended_in_quota(name)
 
+    @override
     def usage(self, obj: v1.Pod) -> Amounts:
         used = {self.count: _ONE}
         if self._is_charged(obj):
@@ -106,6 +110,7 @@ class PodEvaluator(Evaluator[v1.Pod]):
             return True
         return self._clock() <= meta.parse_time(metadata["deletionTimestamp"]) + grace
 
+    @override
     def missing(self, required: Iterable[str], obj: v1.Pod) -> str:
         needed = _REQUIRED_RESOURCES.intersection(required)
         pod_level = obj["spec"].get("resources") or {}
@@ -124,6 +129,7 @@ class PodEvaluator(Evaluator[v1.Pod]):
             f"{name} for: {','.join(sorted(containers_lacking[name]))}" for name in sorted(containers_lacking)
         )
 
+    @override
     def in_scope(self, selector: v1.ScopedResourceSelectorRequirement, obj: v1.Pod) -> bool:
         scope = selector.get("scopeName")
         spec = obj["spec"]
@@ -208,12 +214,15 @@ class ServiceEvaluator(Evaluator[v1.Service]):
     def __init__(self) -> None:
         super().__init__("", "services", "services")
 
+    @override
     def handles(self, operation: str, subresource: str) -> bool:
         return operation in ("CREATE", "UPDATE")  # its type may change
 
+    @override
     def tracks(self, name: str) -> bool:
         return name in (self.count, "services", "services.nodeports", "services.loadbalancers")
 
+    @override
     def usage(self, obj: v1.Service) -> Amounts:
         spec = obj.get("spec") or {}
         ports = spec.get("ports") or []
@@ -240,14 +249,17 @@ class ClaimEvaluator(Evaluator[v1.PersistentVolumeClaim]):
     def __init__(self) -> None:
         super().__init__("", _CLAIMS, _CLAIMS)
 
+    @override
     def handles(self, operation: str, subresource: str) -> bool:
         return operation in ("CREATE", "UPDATE") and subresource in ("", "status")
 
+    @override
     def tracks(self, name: str) -> bool:
         return name in (self.count, _CLAIMS, _STORAGE) or name.endswith(
             (_STORAGE_CLASS_INFIX + _CLAIMS, _STORAGE_CLASS_INFIX + _STORAGE)
         )
 
+    @override
     def usage(self, obj: v1.PersistentVolumeClaim) -> Amounts:
         used = super().usage(obj)
         storage = self._storage(obj)
@@ -261,9 +273,11 @@ class ClaimEvaluator(Evaluator[v1.PersistentVolumeClaim]):
                 used[name + _STORAGE_CLASS_INFIX + _STORAGE] = storage
         return used
 
+    @override
     def in_scope(self, selector: v1.ScopedResourceSelectorRequirement, obj: v1.PersistentVolumeClaim) -> bool:
         return selector.get("scopeName") == "VolumeAttributesClass" and selects(selector, attributes_classes(obj))
 
+    @override
     def changes_scope(self, old: v1.PersistentVolumeClaim, new: v1.PersistentVolumeClaim) -> bool:
         return attributes_classes(old) != attributes_classes(new)
 
@@ -305,9 +319,11 @@ class ResourceClaimEvaluator(Evaluator[v1.ResourceClaim]):
     def __init__(self) -> None:
         super().__init__("resource.k8s.io", "resourceclaims")
 
+    @override
     def tracks(self, name: str) -> bool:
         return name == self.count or name.endswith(DEVICES_OF_CLASS)
 
+    @override
     def usage(self, obj: v1.ResourceClaim) -> Amounts:
         used = super().usage(obj)
         for request in ((obj.get("spec") or {}).get("devices") or {}).get("requests") or ():

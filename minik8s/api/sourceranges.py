@@ -9,7 +9,7 @@ from minik8s.apimachinery.meta import ReadOnlyObject
 
 ANNOTATION = "service.beta.kubernetes.io/load-balancer-source-ranges"
 
-Network = IPv4Network | IPv6Network
+type Network = IPv4Network | IPv6Network
 
 
 def written(service: ReadOnlyObject) -> list[str]:

@@ -4,7 +4,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from minik8s.apimachinery import addresses
 
-Address = IPv4Address | IPv6Address
+type Address = IPv4Address | IPv6Address
 
 
 class Unavailable(Exception):

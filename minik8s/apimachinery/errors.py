@@ -8,7 +8,7 @@ people search for them and scripts match them.
 import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery.resources import Resource
 from minik8s.util.preemption import checkpoint
@@ -103,6 +103,7 @@ class FieldError:
             text += ": " + self.detail
         return text
 
+    @override
     def __str__(self) -> str:
         return f"{self.field}: {self.body}"
 

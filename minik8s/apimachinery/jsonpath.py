@@ -35,7 +35,7 @@ _MAX_FLOAT_DIGITS = 17
 _GO_ESCAPES = {ord(character): f"\\u{ord(character):04x}" for character in "<>&\u2028\u2029"}
 
 #: Maps the current values, and whether missing keys are allowed, to the next values.
-_Step = Callable[[list[Any], bool], list[Any]]
+type _Step = Callable[[list[Any], bool], list[Any]]
 
 
 class JSONPathError(Exception):

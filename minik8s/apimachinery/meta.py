@@ -12,9 +12,9 @@ from minik8s.apimachinery import v1
 from minik8s.util.world import current_world
 
 #: Any API object, as plain JSON, so that a round trip loses no field.
-Object = dict[str, Any]
+type Object = dict[str, Any]
 #: For a parameter that is only read. It also accepts the TypedDicts of :mod:`.v1`.
-ReadOnlyObject = Mapping[str, Any]
+type ReadOnlyObject = Mapping[str, Any]
 #: An object of the kind that a generic class or function is given, as in ``Informer[v1.Pod]``. By default, Object.
 ObjectT = TypeVar("ObjectT", bound=ReadOnlyObject, default=Object)
 

@@ -9,6 +9,7 @@ Schedulers and controllers count in plain ints: ``milli`` for CPU, ``value`` for
 
 import re
 from functools import lru_cache, total_ordering
+from typing import override
 
 from minik8s.apimachinery.stringcache import string_cache
 
@@ -67,12 +68,14 @@ class Quantity:
     def sign(self) -> int:
         return (self.unscaled > 0) - (self.unscaled < 0)
 
+    @override
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Quantity) and self._nanos() == other._nanos()
 
     def __lt__(self, other: Quantity) -> bool:
         return self._nanos() < other._nanos()
 
+    @override
     def __hash__(self) -> int:
         return hash(self._nanos())
 
@@ -91,11 +94,13 @@ class Quantity:
         # Like upstream, adding to zero takes the format of the other operand.
         return Quantity(total, scale, self.format if self.unscaled else other.format)
 
+    @override
     def __str__(self) -> str:
         if not self._text:
             self._text = self._canonical()
         return self._text
 
+    @override
     def __repr__(self) -> str:
         return f"Quantity({str(self)!r})"
 

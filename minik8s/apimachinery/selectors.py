@@ -8,7 +8,7 @@ message.
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, aggregate, forbidden_field, invalid_value, quote, required
@@ -38,6 +38,7 @@ class _Values(tuple[str, ...]):
     def __init__(self, values: Iterable[str]) -> None:
         self._members = frozenset(self)
 
+    @override
     def __contains__(self, value: object) -> bool:
         return value in self._members
 
@@ -67,6 +68,7 @@ class Requirement(NamedTuple):
             return value is None
         return value is not None and _compares(value, operator, self.values[0])
 
+    @override
     def __str__(self) -> str:
         if self.operator == EXISTS:
             return self.key
@@ -110,12 +112,15 @@ class Selector:
                 return requirement.values[0]
         return None
 
+    @override
     def __str__(self) -> str:
         return ",".join(map(str, self.requirements))
 
+    @override
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Selector) and type(other) is type(self) and self.requirements == other.requirements
 
+    @override
     def __hash__(self) -> int:
         return hash(self.requirements)
 
@@ -123,10 +128,12 @@ class Selector:
 class _Nothing(Selector):
     __slots__ = ()
 
+    @override
     def matches(self, labels: Mapping[str, str]) -> bool:
         return False
 
     @property
+    @override
     def empty(self) -> bool:
         return False
 
@@ -145,6 +152,7 @@ class _Indexed(Selector):
         self._required_keys = {requirement.key for requirement in requirements if not requirement.matches({})}
         self._results: dict[tuple[str, str], bool] = {}
 
+    @override
     def matches(self, labels: Mapping[str, str]) -> bool:
         if len(self._required_keys) > len(labels) or not all(key in labels for key in self._required_keys):
             return False
@@ -405,6 +413,7 @@ class FieldSelector:
         """Return the selector with each field mapped by ``rename``, which raises for an unsupported field."""
         return FieldSelector(tuple(FieldTerm(rename(term.field), term.equal, term.value) for term in self.terms))
 
+    @override
     def __str__(self) -> str:
         return ",".join(f"{term.field}{'=' if term.equal else '!='}{_escape(term.value)}" for term in self.terms)
 

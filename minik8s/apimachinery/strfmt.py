@@ -12,7 +12,7 @@ from minik8s.apimachinery import names
 from minik8s.apimachinery.patterns import matcher
 from minik8s.util.formats.duration import MAX_NANOSECONDS, parse_nanoseconds
 
-Format = Callable[[str], bool]
+type Format = Callable[[str], bool]
 
 _MAX_HOSTNAME_BYTES = 255
 _MAX_LABEL_BYTES = 63

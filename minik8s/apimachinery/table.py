@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-Cell = Callable[[Any, float], Any]
+type Cell = Callable[[Any, float], Any]
 """Computes a table cell from an object and the current Unix time."""
 
 

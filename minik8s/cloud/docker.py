@@ -45,7 +45,7 @@ _FIRST_UNPRIVILEGED_PORT = 1024
 _STAND_IN_ATTEMPTS = 4
 
 #: The protocol and port on the host -> the port of the backends.
-Ports = dict[tuple[str, int], int]
+type Ports = dict[tuple[str, int], int]
 
 
 class DockerCloud:

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Hashable
+from typing import override
 
 #: Seconds without any progress after which ``up`` gives up.
 STALL_TIMEOUT = 120.0
@@ -40,5 +41,6 @@ class Deadline:
             return self.stalled > STALL_TIMEOUT
         return time.monotonic() - self._began > self.timeout
 
+    @override
     def __str__(self) -> str:
         return f"{STALL_TIMEOUT:g} s without progress" if self.timeout is None else f"{self.timeout:g} s"

@@ -49,7 +49,7 @@ _KUBELET = "minik8s.kubelet"
 _DAY = 86_400.0
 
 #: Returns the desired processes, and a function that says whether an API server is ready.
-Planner = Callable[[Home], tuple[list[Process], Callable[[], bool]]]
+type Planner = Callable[[Home], tuple[list[Process], Callable[[], bool]]]
 
 
 class Supervisor:

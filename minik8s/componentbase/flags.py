@@ -28,8 +28,8 @@ from minik8s.util.formats.duration import parse_seconds
 from minik8s.util.strconv import parse_bool
 
 #: Converts a configuration document to flag names and values; raises ValueError. A ``Path`` starts at the file.
-Configured = Callable[[dict[str, Any]], Mapping[str, Any]]
-_Sign = Literal["positive", "non-negative", "any"]
+type Configured = Callable[[dict[str, Any]], Mapping[str, Any]]
+type _Sign = Literal["positive", "non-negative", "any"]
 
 #: The largest ``int32``, and the largest port.
 _MAX_INTEGER = 2**31 - 1

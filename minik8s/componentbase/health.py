@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 #: An idle TLS connection holds large buffers.
 _IDLE_SECONDS = 30.0
 
-Check = Callable[[], str | None]
+type Check = Callable[[], str | None]
 
 
 class HealthServer:

@@ -9,7 +9,7 @@ import sys
 import time
 from collections import Counter, defaultdict
 from socket import gaierror
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 from minik8s.util.tokenbucket import TokenBucket
 
@@ -32,6 +32,7 @@ class RateLimitFilter(logging.Filter):
         self._budgets: dict[tuple[str, int], TokenBucket] = defaultdict(lambda: TokenBucket(BURST, PER_SECOND))
         self._dropped: Counter[tuple[str, int]] = Counter()
 
+    @override
     def filter(self, record: logging.LogRecord) -> bool:
         call_site = record.pathname, record.lineno
         if not self._budgets[call_site].take(record.created):
@@ -43,6 +44,7 @@ class RateLimitFilter(logging.Filter):
 
 
 class _Formatter(logging.Formatter):
+    @override
     def format(self, record: logging.LogRecord) -> str:
         clock = time.strftime("%m%d %H:%M:%S", time.localtime(record.created))
         letter = _LETTERS.get(record.levelname, "I")

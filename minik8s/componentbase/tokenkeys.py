@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from minik8s.componentbase.tokenkey import Key
 
-Claims = dict[str, Any]
+type Claims = dict[str, Any]
 
 
 class Keys:

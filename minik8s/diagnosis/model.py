@@ -5,7 +5,7 @@ import shlex
 import textwrap
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, Literal
+from typing import Any, Literal, override
 
 from minik8s.apimachinery import resources
 from minik8s.apimachinery.meta import Object
@@ -48,7 +48,7 @@ class FirewallState(ComponentState):
 
 
 #: By the component's name.
-ComponentStates = Mapping[str, ComponentState | str]
+type ComponentStates = Mapping[str, ComponentState | str]
 
 
 @dataclass(frozen=True)
@@ -69,6 +69,7 @@ class Ref:
         meta = obj["metadata"]
         return cls(obj["kind"], meta["name"], meta.get("namespace") or "", obj.get("apiVersion", "v1"))
 
+    @override
     def __str__(self) -> str:
         return self.name if self.kind == "URL" else f"{self.kind.lower()}/{self.name}"
 
@@ -132,6 +133,7 @@ class AdviceLink:
     container: str = ""
     previous: bool = False
 
+    @override
     def __str__(self) -> str:
         command = f"mk8s {_COMMANDS[self.tab]} {self.ref.arguments}"
         if self.container:

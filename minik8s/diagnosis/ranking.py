@@ -27,7 +27,7 @@ _FOUNDATIONS = ("Component", "Node", "Cluster", "APIService", "CustomResourceDef
 _STARTING = ("ContainerCreating", "NotScheduled", "Progressing")
 _HOP_ORDER = ("dns", "certificate", "route", "service", "endpoints", "egress", "ingress", "socket", "request")
 
-_Parents = dict[Vertex, Vertex | None]
+type _Parents = dict[Vertex, Vertex | None]
 
 
 class Graph:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from ipaddress import ip_address
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import wording
@@ -15,6 +15,7 @@ class Socket(NamedTuple):
     address: str
     port: int
 
+    @override
     def __str__(self) -> str:
         host = f"[{self.address}]" if ":" in self.address else self.address
         return f"{host}:{self.port}/{self.protocol}"

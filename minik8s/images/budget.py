@@ -2,6 +2,7 @@
 
 import errno
 import os
+from typing import override
 
 _CHECK_EVERY = 1 << 18  # bytes
 
@@ -38,6 +39,7 @@ class DiskBudget(Budget):
         self._reserve = reserve
         self._unchecked = 0
 
+    @override
     def spend(self, size: int) -> None:
         self._unchecked += size
         if self._unchecked >= _CHECK_EVERY:

@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Awaitable, Callable
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 from minik8s.api.pullcauses import PullCause
 from minik8s.images.errors import ImageNotFound
@@ -25,6 +25,7 @@ class Platform(NamedTuple):
     architecture: str
     variant: str = ""
 
+    @override
     def __str__(self) -> str:
         return "/".join(filter(None, self))
 

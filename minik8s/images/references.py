@@ -3,6 +3,7 @@
 import ipaddress
 import re
 from dataclasses import dataclass
+from typing import override
 
 from minik8s.images.errors import RuntimeServiceError
 
@@ -30,6 +31,7 @@ class Reference:
     def name(self) -> str:
         return f"{self.registry}/{self.repository}"
 
+    @override
     def __str__(self) -> str:
         tag = f":{self.tag}" if self.tag else ""
         return f"{self.name}{tag}" + (f"@{self.digest}" if self.digest else "")

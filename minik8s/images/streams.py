@@ -7,7 +7,7 @@ import queue
 import tarfile
 import threading
 import zlib
-from typing import IO, Any
+from typing import IO, Any, override
 
 from minik8s.images.budget import Budget
 
@@ -107,6 +107,7 @@ class _GzipReader(io.RawIOBase):
         self._member = library.decompressobj(_GZIP_WINDOW_BITS)
         self._input = b""
 
+    @override
     def read(self, size: int = -1) -> bytes:
         if size <= 0:
             return self.readall() if size else b""
@@ -130,6 +131,7 @@ class _GzipReader(io.RawIOBase):
             if is_exhausted and not self._member.eof:
                 raise EOFError("the gzip data ends too early")
 
+    @override
     def close(self) -> None:
         self._file.close()
         super().close()
@@ -143,12 +145,14 @@ class _ZstdReader(io.RawIOBase):
         options = {self._zstd.DecompressionParameter.window_log_max: _ZSTD_WINDOW_LOG}
         self._file = self._zstd.ZstdFile(path, options=options)
 
+    @override
     def readinto(self, buffer: Any) -> int:
         try:
             return self._file.readinto(buffer)
         except self._zstd.ZstdError as error:
             raise ValueError(str(error)) from None
 
+    @override
     def close(self) -> None:
         self._file.close()
         super().close()

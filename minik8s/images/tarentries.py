@@ -7,7 +7,7 @@ import os
 import re
 import struct
 import tarfile
-from typing import IO, Any, Self
+from typing import IO, Any, Self, override
 
 #: Name, mode, uid, gid, size, mtime, checksum, type, link target, magic, device numbers, and the format's own fields.
 _HEADER = struct.Struct("100s8s8s8s12s12s8sc100s8s64x8s8s167s")
@@ -45,6 +45,7 @@ class Member(tarfile.TarInfo):
     """
 
     @classmethod
+    @override
     def fromtarfile(cls, archive: tarfile.TarFile) -> Self:
         file: Any = archive.fileobj
         offset = file.tell()

@@ -13,7 +13,7 @@ from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
-Reconcile = Callable[[str], Awaitable[None]]
+type Reconcile = Callable[[str], Awaitable[None]]
 
 
 class Controller:

@@ -1,6 +1,7 @@
 """Follows whether a custom resource is served, for controllers whose API the user may install later, or remove."""
 
 import asyncio
+from typing import override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -19,6 +20,7 @@ class CustomResourceInformer(Informer[Object]):
         super().__init__(client.resource(api_version, plural), transform=without_managed_fields)
         self._definition = f"{plural}.{api_version.partition('/')[0]}"
 
+    @override
     async def run(self) -> None:
         """Follow the definition, and the objects while it is there, until cancelled."""
         definitions = _informer_of(self.resource.client, self._definition)

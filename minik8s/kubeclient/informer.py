@@ -23,7 +23,7 @@ import functools
 import logging
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import Any, Generic
+from typing import Any, Generic, override
 
 import orjson
 
@@ -39,12 +39,12 @@ from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 
-AddHandler = Callable[[ObjectT], None]
-UpdateHandler = Callable[[ObjectT, ObjectT], None]
-DeleteHandler = Callable[[ObjectT], None]
-IndexFunction = Callable[[ObjectT], Iterable[str]]
+type AddHandler[T = Object] = Callable[[T], None]
+type UpdateHandler[T = Object] = Callable[[T, T], None]
+type DeleteHandler[T = Object] = Callable[[T], None]
+type IndexFunction[T = Object] = Callable[[T], Iterable[str]]
 #: Trims an object of any kind, and returns it.
-Transform = Callable[[Any], Any]
+type Transform = Callable[[Any], Any]
 
 #: 0.1 s doubling to 5 s, each give or take 20%.
 _RETRY = Backoff(0.08, 4.0, jitter=0.5)
@@ -292,6 +292,7 @@ class Informer(Reflector[ObjectT], Lister[ObjectT]):
         self._listed_version = ""
         self._expected: dict[str, tuple[ObjectT, DeleteHandler[ObjectT]]] = {}  # by uid
 
+    @override
     async def run(self) -> None:
         """List and watch until cancelled. API and transport errors are logged and retried with back-off."""
         try:
@@ -303,6 +304,7 @@ class Informer(Reflector[ObjectT], Lister[ObjectT]):
                 for key in listener.accepted:
                     failureevents.resolved(listener, key)
 
+    @override
     def _failed(self, obj: ReadOnlyObject, operation: str, error: Exception) -> None:
         super()._failed(obj, operation, error)
         key = meta.key(obj)
@@ -324,6 +326,7 @@ class Informer(Reflector[ObjectT], Lister[ObjectT]):
         elif not self.has_passed(created):  # otherwise the watch has shown it come and go
             self._expected[uid] = (created, missed)
 
+    @override
     async def _relist(self) -> None:
         await super()._relist()
         self._listed_version = self.resource_version
@@ -365,6 +368,7 @@ class Informer(Reflector[ObjectT], Lister[ObjectT]):
         """Register one handler for adds, updates and deletes. It gets the latest known object."""
         self.on(handler, lambda old, new: handler(new), handler)
 
+    @override
     def _unchanged(self, obj: ObjectT) -> ObjectT | None:
         old = self._objects.get(meta.key(obj))
         return old if old and old["metadata"]["resourceVersion"] == obj["metadata"]["resourceVersion"] else None
@@ -375,16 +379,19 @@ class Informer(Reflector[ObjectT], Lister[ObjectT]):
         for obj in objects.values():
             yield "MODIFIED", obj
 
+    @override
     def _replace(self, objects: dict[str, ObjectT]) -> None:
         for type_, obj in self._differences(objects):
             self._apply(type_, obj)
 
+    @override
     async def _replace_in_slices(self, objects: dict[str, ObjectT]) -> None:
         for number, (type_, obj) in enumerate(self._differences(objects), 1):
             self._apply(type_, obj)
             if not number % _SLICE_SIZE:
                 await asyncio.sleep(0)
 
+    @override
     def _apply(self, type_: str, obj: ObjectT) -> None:
         key = meta.key(obj)
         old = self._objects.get(key)

@@ -6,6 +6,7 @@ import logging
 import ssl
 import tempfile
 from functools import partial
+from typing import override
 
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import SecureServing
@@ -42,9 +43,11 @@ class SecureHealthServer(HealthServer):
         client = self._clients.get(options.authorization_kubeconfig)
         self._authorizer = DelegatingAuthorizer(client, _CACHE_SECONDS, _CACHE_SECONDS) if client else None
 
+    @override
     def _tls_context(self) -> ssl.SSLContext | None:
         return tls.context(*self._tls, self._options.client_ca_file, tls=self._options)
 
+    @override
     async def _serve(self, exchange: Exchange) -> None:
         if not self._is_open(exchange.path) and (refusal := await self._refusal(exchange)):
             await exchange.refuse(*refusal)
@@ -74,6 +77,7 @@ class SecureHealthServer(HealthServer):
             return 500, "Authorization error"
         return 403, f'forbidden: User "{user.name}" cannot {attributes["verb"]} path "{attributes["path"]}"'
 
+    @override
     async def stop(self) -> None:
         await super().stop()
         for client in self._clients.values():

@@ -37,7 +37,7 @@ RESIZE = 4
 CLOSE = 255
 _CHUNK = 1 << 16
 
-Parameters = Mapping[str, Any] | list[tuple[str, Any]]
+type Parameters = Mapping[str, Any] | list[tuple[str, Any]]
 
 
 class Channels:

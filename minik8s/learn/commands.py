@@ -1,7 +1,5 @@
 """The commands of ``mk8s learn``, and what they print. The course itself is :mod:`minik8s.learn`."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -35,7 +33,7 @@ _BOLD = "1"
 _RED = "31"
 _GREEN = "32"
 #: An item of ``exercises`` in the output of ``check -o json``.
-_Result = dict[str, Any]
+type _Result = dict[str, Any]
 
 
 @declare(

@@ -15,7 +15,7 @@ from importlib.machinery import ModuleSpec, SourceFileLoader
 from importlib.util import spec_from_file_location
 from pathlib import Path
 from types import CodeType, FrameType
-from typing import NoReturn
+from typing import NoReturn, override
 
 from minik8s.learn import migrations
 from minik8s.learn.story import Case, Failure, Story
@@ -37,6 +37,7 @@ class _LearnerModule(SourceFileLoader):
     def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
         return spec_from_file_location(name, self.path, loader=self) if name == self.name else None
 
+    @override
     def get_code(self, fullname: str) -> CodeType:
         return compile(self.get_data(self.path), self.path, "exec", dont_inherit=True)
 

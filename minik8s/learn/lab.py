@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from minik8s.api.pod import is_active
 from minik8s.apimachinery import meta
@@ -73,10 +73,12 @@ class Lab(Cluster):
         self.objects = Objects(self.client, variables["KUBECACHEDIR"])
         self._background = BackgroundLoop()
 
+    @override
     def __enter__(self) -> Lab:
         return self
 
     @property
+    @override
     def _cluster_variables(self) -> dict[str, str]:
         return {**self._variables, "KUBECONFIG": str(self.kubeconfig)}
 

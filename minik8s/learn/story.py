@@ -13,7 +13,7 @@ import sys
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import NoReturn
+from typing import NoReturn, override
 
 #: A failure shows this many of its story's last lines.
 _LINES = 14
@@ -58,6 +58,7 @@ class Story(io.TextIOBase):
         if not condition:
             self.fail(otherwise)
 
+    @override
     def write(self, text: str) -> int:
         *lines, unfinished = (self._unfinished + text).split("\n")
         self._unfinished = unfinished[:_COLUMNS]

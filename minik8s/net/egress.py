@@ -10,7 +10,7 @@ import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cached_property
-from typing import Any
+from typing import Any, override
 
 import httpx
 import socksio
@@ -121,6 +121,7 @@ class _AsyncTransport(_Routing, httpx.AsyncBaseTransport):
         super().__init__(tls)
         self._pools: dict[Proxy | None, httpx.AsyncHTTPTransport] = {}
 
+    @override
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         proxy = _proxy(request.url)
         with _explained(proxy):
@@ -129,6 +130,7 @@ class _AsyncTransport(_Routing, httpx.AsyncBaseTransport):
             async with asyncio.timeout(_deadline(request) if proxy else None):
                 return await self._pools[proxy].handle_async_request(request)
 
+    @override
     async def aclose(self) -> None:
         for pool in self._pools.values():
             await pool.aclose()
@@ -139,6 +141,7 @@ class _Transport(_Routing, httpx.BaseTransport):
         super().__init__(tls)
         self._pools: dict[Proxy | None, httpx.HTTPTransport] = {}
 
+    @override
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         proxy = _proxy(request.url)
         with _explained(proxy):
@@ -146,6 +149,7 @@ class _Transport(_Routing, httpx.BaseTransport):
                 self._pools[proxy] = httpx.HTTPTransport(**self._pool_options(proxy))
             return self._pools[proxy].handle_request(request)
 
+    @override
     def close(self) -> None:
         for pool in self._pools.values():
             pool.close()

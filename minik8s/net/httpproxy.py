@@ -9,10 +9,11 @@ import ipaddress
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import override
 from urllib.parse import urlsplit
 
 _SCHEMES = ("http", "https", "socks5", "socks5h")
-_Address = ipaddress.IPv4Address | ipaddress.IPv6Address
+type _Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
 class InvalidProxy(ValueError):
@@ -26,6 +27,7 @@ class Proxy:
     url: str
     variable: str
 
+    @override
     def __str__(self) -> str:
         scheme, _, rest = self.url.partition("://")
         return f"proxy {scheme}://{rest.rpartition('@')[2].rstrip('/')} ({self.variable})"

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable
 
-Headers = Iterable[tuple[str, str]]
+type Headers = Iterable[tuple[str, str]]
 
 
 def _header_lines(headers: Headers) -> str:

@@ -31,7 +31,7 @@ _MISMATCHES = (62, 64)
 #: The most idle connections of a pool, and for how long it keeps one.
 _MAX_IDLE = 25
 _IDLE_SECONDS = 60.0
-Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+type Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 class HttpError(Exception):

@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import Any
 
-Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+type Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 #: The most that a transport delivers at once, so that one read takes it and one write passes it on.
 _CHUNK = 256 * 1024

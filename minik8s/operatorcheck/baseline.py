@@ -26,10 +26,10 @@ _CONDITION = re.compile(r"status\.conditions\[type=(.*?)\]")
 _HANDLER_RESULT = re.compile(r"status\.\w*(_|resume)")
 
 #: The values of one path in the objects that share an identity, sorted. Empty if none of them has the path.
-_Values = tuple[str, ...]
+type _Values = tuple[str, ...]
 #: An object's identity, and the path of a field in it.
-Place = tuple[Ref, str]
-Values = Mapping[Place, str]
+type Place = tuple[Ref, str]
+type Values = Mapping[Place, str]
 
 
 class Difference(NamedTuple):

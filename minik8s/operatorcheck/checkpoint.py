@@ -3,7 +3,7 @@
 from collections import Counter
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -32,6 +32,7 @@ class Ref(NamedTuple):
     def from_object(cls, obj: Object) -> Ref:
         return cls(obj["apiVersion"].rpartition("/")[0], obj["kind"], meta.namespace(obj), meta.name(obj))
 
+    @override
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
 

@@ -1,7 +1,5 @@
 """Runs ``mk8s operator check``: turns the options into a plan, explores it, and writes the reports."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -3,17 +3,17 @@
 import base64
 import re
 from collections.abc import Iterator, Sequence
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, override
 
 import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import json_merge, json_patch
 
-Sort = Literal["scale up", "image", "text", "resize", "switch", "add", "remove", "scale down", "label"]
+type Sort = Literal["scale up", "image", "text", "resize", "switch", "add", "remove", "scale down", "label"]
 #: The most telling first.
 _SORTS: tuple[Sort, ...] = ("scale up", "image", "text", "resize", "switch", "add", "remove", "scale down")
-_Path = tuple[str | int, ...]
+type _Path = tuple[str | int, ...]
 
 _COUNT = re.compile(r"(?i).*(replicas|size|count|instances|workers|members|nodes|shards|parallelism)")
 _TEXT = re.compile(r"(?i).*(text|message|value|greeting|description|title|content|foo)")
@@ -68,6 +68,7 @@ class Edit(NamedTuple):
         patch = self.patch()
         return json_patch.apply(sample, patch) if isinstance(patch, list) else json_merge.apply(sample, patch)
 
+    @override
     def __str__(self) -> str:
         if isinstance(self.new, str) and self.new == f"{self.old}\n":
             return f"{self.field} with a line break added"

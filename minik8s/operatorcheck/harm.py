@@ -108,9 +108,9 @@ class WrongRun:
 
 
 #: Runs that share a harm, the one that shows it best first.
-Group = list[WrongRun]
+type Group = list[WrongRun]
 #: The groups that seem to come from one bug, the worst first.
-Cause = list[Group]
+type Cause = list[Group]
 
 
 def _share_a_harm(first: WrongRun, second: WrongRun) -> bool:

@@ -28,7 +28,7 @@ _FAILURES = {
 _EXPIRED = orjson.dumps({"type": "ERROR", "object": StatusError(410, "Expired", "too old resource version").status()})
 
 #: The group, plural and namespace of a watch.
-WatchKey = tuple[str, str, str]
+type WatchKey = tuple[str, str, str]
 
 
 @dataclass

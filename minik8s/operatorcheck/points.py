@@ -5,12 +5,12 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from dataclasses import dataclass, field
 from random import Random
-from typing import Literal, NamedTuple, cast
+from typing import Literal, NamedTuple, cast, override
 
 from minik8s.operatorcheck.baseline import Names
 from minik8s.operatorcheck.checkpoint import Ref
 
-Fault = Literal[
+type Fault = Literal[
     "crash", "lost-reply", "error-500", "error-503", "stale", "unseen", "unseen-until-next", "unseen-until-restart"
 ]
 _WRITE_FAULTS: tuple[Fault, ...] = ("crash", "lost-reply", "error-500", "error-503")
@@ -44,6 +44,7 @@ class Action(NamedTuple):
     name: str
     occurrence: int = 1
 
+    @override
     def __str__(self) -> str:
         text = f"{self.verb} {self.kind} {self.name}".rstrip()
         return text if self.occurrence == 1 else f"{text} #{self.occurrence}"

@@ -11,7 +11,7 @@ from minik8s.cluster.host.sandbox import Sandbox
 from minik8s.util.host import system
 
 #: Returns the command and its environment, given the proxy's URL.
-Launch = Callable[[str], tuple[Sequence[str], Mapping[str, str]]]
+type Launch = Callable[[str], tuple[Sequence[str], Mapping[str, str]]]
 #: The CPU time between two samples that timers alone may take.
 _IDLE_CPU_SECONDS = 0.002
 

@@ -25,8 +25,8 @@ from minik8s.net import httpstream
 from minik8s.net.httpstream import HttpError, Location, StreamedResponse
 from minik8s.operatorcheck.calls import Call, Reply
 
-Forward = Callable[[Call], Awaitable[Reply]]
-Handler = Callable[[Call, Forward], Awaitable[Reply]]
+type Forward = Callable[[Call], Awaitable[Reply]]
+type Handler = Callable[[Call, Forward], Awaitable[Reply]]
 
 _HOP_BY_HOP = frozenset(("content-length", "transfer-encoding", "accept-encoding", "expect", "keep-alive"))
 #: Longer than any run, so that closing an idle connection adds no fault of its own.

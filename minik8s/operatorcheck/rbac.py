@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -20,6 +20,7 @@ class Permission(NamedTuple):
     namespace: str = ""
     name: str = ""
 
+    @override
     def __str__(self) -> str:
         plural, slash, subresource = self.resource.partition("/")
         return f"{self.verb} {'.'.join(filter(None, (plural, self.group)))}{slash}{subresource}"

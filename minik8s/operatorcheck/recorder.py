@@ -31,7 +31,7 @@ _ZERO_KEY = b64encode(b"\0").decode()
 _ALL_KEYS = {"key": _ZERO_KEY, "rangeEnd": _ZERO_KEY}
 
 #: Called with an object's previous and new version. One of them is None for a creation or a deletion.
-Listener = Callable[[Ref, Version | None, Version | None], None]
+type Listener = Callable[[Ref, Version | None, Version | None], None]
 
 
 class Recorder:

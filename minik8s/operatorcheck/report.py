@@ -20,7 +20,7 @@ UNDISTURBED = "undisturbed"
 #: reason than its fault, and so shows nothing about it.
 Status = Literal["passed", "failed", "suspect", "withdrawn", "not reached", "not run"]
 #: Returns the command that checks only the point with this id.
-Repeat = Callable[[str], str]
+type Repeat = Callable[[str], str]
 
 _DETAILS_SHOWN = 8
 _WIDTH = 120

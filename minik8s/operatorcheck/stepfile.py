@@ -16,7 +16,7 @@ _EXAMPLE = "such as 'steps: [{patch: widget/a, with: {spec: {replicas: 2}}}, {de
 
 
 #: Returns the objects of a file, a directory or a kustomization. Raises CheckError or ReadError.
-ManifestReader = Callable[[str], list[Object]]
+type ManifestReader = Callable[[str], list[Object]]
 
 
 def read_objects(paths: Sequence[str], read_manifests: ManifestReader) -> list[Object]:

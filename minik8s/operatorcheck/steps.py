@@ -5,7 +5,7 @@ import time
 from base64 import b64encode
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -44,6 +44,7 @@ class Target(NamedTuple):
     def from_object(cls, obj: Object) -> Target:
         return cls(obj["kind"], meta.name(obj), meta.namespace(obj), obj["apiVersion"])
 
+    @override
     def __str__(self) -> str:
         return f"{self.kind.lower()}/{self.name}"
 

@@ -27,8 +27,8 @@ _STALE_QUIET = 1.0
 _NO_OBJECT = Ref("", "", "", "")
 
 #: Given a point, a step and how its state is wrong, returns for how many seconds the operator may still put it right.
-Patience = Callable[[Point, int, list[Difference]], float]
-_Fields = set[tuple[str, str]]
+type Patience = Callable[[Point, int, list[Difference]], float]
+type _Fields = set[tuple[str, str]]
 
 
 class NotResumable(Exception):

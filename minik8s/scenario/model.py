@@ -147,7 +147,7 @@ class Wait(_Model):
     duration: _Duration
 
 
-Action = Create | CreateObjects | Scale | Roll | Churn | Drain | Fail | Wait
+type Action = Create | CreateObjects | Scale | Roll | Churn | Drain | Fail | Wait
 
 
 def _expand_wait(value: Any) -> Any:

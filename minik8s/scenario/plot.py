@@ -4,7 +4,7 @@ import math
 from collections.abc import Mapping, Sequence
 from html import escape
 
-Points = Sequence[tuple[float, float]]
+type Points = Sequence[tuple[float, float]]
 
 _WIDTH = 920
 _HEIGHT = 200

@@ -17,7 +17,7 @@ from minik8s.util import wait
 from minik8s.util.world import current_world
 
 #: Receives what a step is doing, how much of it is done, and how much there is.
-OnProgress = Callable[[str, int, int], None]
+type OnProgress = Callable[[str, int, int], None]
 
 #: Status codes to ignore. For a deletion by uid, a conflict means that the name belongs to a newer pod.
 _GONE = (404, 409)

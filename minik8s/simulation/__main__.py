@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 from datetime import datetime
 from functools import partial
-from typing import NoReturn
+from typing import NoReturn, override
 
 from minik8s.scenario import ScenarioError, loader
 from minik8s.scenario.model import Scenario
@@ -49,6 +49,7 @@ def _parse_start(text: str) -> datetime:
 
 
 class _Parser(argparse.ArgumentParser):
+    @override
     def error(self, message: str) -> NoReturn:
         self.exit(_EXIT_BAD_INPUT, f"error: {printable(message.removeprefix('argument '))}\n")
 

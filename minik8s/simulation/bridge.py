@@ -18,7 +18,7 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 from urllib.parse import urlsplit
 
 from minik8s.cluster.certs import kubeconfig
@@ -145,15 +145,18 @@ class _ProgramConnection(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self._inside = _ServerConnection(bridge, self)
 
+    @override
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = transport
         self._bridge._outside.add(self)
         self._bridge._connected.set()
         self._bridge._submit(lambda: self._bridge._process.spawn(self._inside.connect()))
 
+    @override
     def data_received(self, data: bytes) -> None:
         self._bridge._submit(functools.partial(self._inside.send, data))
 
+    @override
     def connection_lost(self, exc: Exception | None) -> None:
         bridge = self._bridge
         bridge._outside.discard(self)
@@ -195,10 +198,12 @@ class _ServerConnection(asyncio.Protocol):
         else:
             _forward(self._transport, data)
 
+    @override
     def data_received(self, data: bytes) -> None:
         self._bridge._wake()
         self._outside.send(data)
 
+    @override
     def connection_lost(self, exc: Exception | None) -> None:
         self._outside.send(None)
 

@@ -9,7 +9,7 @@ import os
 import select
 import subprocess
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, override
 
 #: Real seconds: the longest wait for an answer to begin, and the silence that ends it.
 _ANSWER_SECONDS = 120.0
@@ -25,6 +25,7 @@ class Child(asyncio.SubprocessTransport, asyncio.WriteTransport):
         self._process = subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         protocol.connection_made(self)
 
+    @override
     def write(self, data: bytes | bytearray | memoryview) -> None:
         """Send a request, and pass the answer to the protocol."""
         stdin = self._process.stdin
@@ -39,6 +40,7 @@ class Child(asyncio.SubprocessTransport, asyncio.WriteTransport):
         if timeout == _ANSWER_SECONDS:
             self.close()
 
+    @override
     def close(self) -> None:
         """End the child."""
         if self._process.returncode is None:
@@ -48,18 +50,22 @@ class Child(asyncio.SubprocessTransport, asyncio.WriteTransport):
 
     abort = close
 
+    @override
     def is_closing(self) -> bool:
         """Return whether the child has ended."""
         return self._process.returncode is not None
 
+    @override
     def get_pipe_transport(self, fd: int) -> Any:
         """Return this transport for the child's input and output; its errors go to ours."""
         return self if fd in (0, 1) else None
 
+    @override
     def get_pid(self) -> int:
         """Return the child's process ID."""
         return self._process.pid
 
+    @override
     def get_returncode(self) -> int | None:
         """Return the child's exit code, or None while it runs."""
         return self._process.returncode

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property, partial
 from pathlib import Path
 from random import Random
-from typing import Any, NoReturn
+from typing import Any, NoReturn, override
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.warnings import print_warnings
@@ -61,6 +61,7 @@ class SimulatedCluster(Cluster):
         self.objects = _Objects(self.client, str(self.simulation.folder / "discovery"), self._waits_for_program)
         self.since = _Reporter(self)
 
+    @override
     def close(self) -> None:
         """Stop the cluster and remove its files. Raises a Violation that no call has raised yet."""
         if (bridge := self.__dict__.pop("_bridge", None)) is not None:
@@ -85,6 +86,7 @@ class SimulatedCluster(Cluster):
         __tracebackhide__ = True
         self.run(self.simulation.settle())
 
+    @override
     def wait_until(self, holds: Callable[[], Any], timeout: float = 30.0, what: str = "") -> Any:
         """Poll ``holds`` and return its first true result. Exceptions count as false. Raises NotInTime after
         ``timeout`` virtual seconds, or, while a real program is attached, after as many real ones.
@@ -111,11 +113,13 @@ class SimulatedCluster(Cluster):
                 raise NotInTime(f"not within {timeout:g} s{subject}; the last result was {last!r}")
 
     @cached_property
+    @override
     def clock(self) -> Clock:
         """The cluster's wall clock. ``advance`` makes it jump, as on a real cluster; ``sleep`` lets the time pass."""
         return _Clock(self.simulation)
 
     @contextlib.contextmanager
+    @override
     def fresh_namespace(self, name: str = "test") -> Iterator[str]:
         """Create a namespace named after ``name`` and the seed, and make it the default in the block."""
         readable = re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-")[:40].strip("-") or "test"
@@ -132,6 +136,7 @@ class SimulatedCluster(Cluster):
     # -- processes and faults --
 
     @property
+    @override
     def components(self) -> Names:
         """The names of the simulated processes, such as ``apiserver-0``, ``scheduler`` and ``kubelet-hollow-1``."""
         return list(self.simulation.components)
@@ -141,6 +146,7 @@ class SimulatedCluster(Cluster):
             raise ClusterError(f"there is no {name}; the components are {', '.join(self.components)}")
         return self.simulation.components[name]
 
+    @override
     def kill(self, component: str, number: int = signal.SIGKILL) -> int:
         """Send a signal to a component, and return which of its runs got it. One that exits restarts after a second."""
         target = self._component(component)
@@ -150,6 +156,7 @@ class SimulatedCluster(Cluster):
         self._call(lambda: target.signal(number))
         return target.runs
 
+    @override
     def reboot(self, node: str) -> None:
         """Restart a node's kubelet, and wait until it runs again. A hollow node then adopts its pods."""
         if node not in self.nodes:
@@ -188,10 +195,12 @@ class SimulatedCluster(Cluster):
 
         return self.run(call())
 
+    @override
     def logs(self, name: str) -> str:
         """Return the log of a component, with virtual timestamps, or of a pod (``pod/web-0``)."""
         return super().logs(name) if "/" in name else "".join(f"{line}\n" for line in self._component(name).log)
 
+    @override
     def log_file(self, component: str) -> Path:
         """Write a component's log so far to a file, and return its path."""
         text = self.logs(self._component(component).name)
@@ -209,20 +218,24 @@ class SimulatedCluster(Cluster):
         return "_bridge" in self.__dict__ and self._bridge.waits_for_program(real_deadline)
 
     @property
+    @override
     def kubeconfig(self) -> Path:  # type: ignore[override]
         """A kubeconfig for real programs. While they are active, virtual time keeps pace with real time."""
         return self._bridge.kubeconfig
 
     @property
+    @override
     def url(self) -> str:  # type: ignore[override]
         """The API server's address for real programs."""
         return self._bridge.url
 
     @cached_property
+    @override
     def _store(self) -> Client:
         return Client(Config(self.simulation.topology.store_urls[0]), user_agent="mk8s-snapshot")
 
     @property
+    @override
     def home(self) -> NoReturn:
         """Raise ClusterError: a simulated cluster has no directory, no real processes and no images."""
         raise ClusterError("this operation needs a real cluster: a simulated one has no processes and no images")
@@ -235,10 +248,12 @@ class _Objects(Objects):
         super().__init__(client, cache)
         self._should_continue = should_continue
 
+    @override
     def _scaled(self, timeout: float) -> float:
         """Virtual time is the same on every machine."""
         return timeout
 
+    @override
     async def _watch(self, resource: Any, name: str, namespace: str | None, wait: Any, timeout: float) -> Object:
         real_deadline = time.monotonic() + scaled(timeout)
         while True:
@@ -286,10 +301,12 @@ class _Clock(Clock):
     def __init__(self, simulation: Simulation) -> None:
         self.simulation = simulation
 
+    @override
     def now(self) -> datetime:
         loop = self.simulation.loop
         return datetime.fromtimestamp(loop.epoch + loop.now, UTC)
 
+    @override
     def advance(self, **by: float) -> datetime:
         step = timedelta(**by).total_seconds()
         if step < 0:
@@ -308,6 +325,7 @@ class _Reporter(FailureReporter):
         self._seed = cluster.simulation.seed
         self._first = len(cluster.trace)
 
+    @override
     def sections(self) -> list[tuple[str, str]]:
         lines = self._trace[self._first :][-self._LINES :]
         return [(f"end of the simulation's trace, seed {self._seed}", "\n".join(lines))]

@@ -10,7 +10,7 @@ from collections.abc import Coroutine
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
-from typing import Any
+from typing import Any, override
 
 import orjson
 
@@ -130,11 +130,13 @@ class StoreMember(_SiteComponent):
 
     disk: Disk
 
+    @override
     def main(self, process: Process) -> Coroutine[Any, Any, Any]:
         """Return the coroutine that runs the member on what its last run left on the disk."""
         self.disk = Disk(process, self._folder(self.runs))
         return self._serve(self.disk)
 
+    @override
     def crash(self, down: float | None = RESTART_SECONDS) -> None:
         """Cut the power, and start again after ``down`` seconds."""
         if self.running:
@@ -171,6 +173,7 @@ class StoreMember(_SiteComponent):
 class ApiServer(_SiteComponent):
     """An API server."""
 
+    @override
     def main(self, process: Process) -> Coroutine[Any, Any, Any]:
         """Return the coroutine that runs the server. Each server prefers another member of the store."""
         folder = self._site.folder
@@ -196,6 +199,7 @@ class ApiServer(_SiteComponent):
 class Scheduler(_SiteComponent):
     """The scheduler."""
 
+    @override
     def main(self, process: Process) -> Coroutine[Any, Any, Any]:
         """Return the coroutine that runs the scheduler."""
         return scheduler.run(scheduler_options.read(flags_of(**self._leader_flags(process, 0))), process)
@@ -204,6 +208,7 @@ class Scheduler(_SiteComponent):
 class Controllers(_SiteComponent):
     """The controller manager."""
 
+    @override
     def main(self, process: Process) -> Coroutine[Any, Any, Any]:
         """Return the coroutine that runs all default controllers, against the last API server."""
         folder = self._site.folder
@@ -231,6 +236,7 @@ class Kubelet(_SiteComponent):
         """The node's name."""
         return hollow.node_name(self._number)
 
+    @override
     async def main(self, process: Process) -> None:
         """Run the node."""
         topology = self._site.topology

@@ -9,6 +9,7 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 from random import Random
+from typing import override
 
 from minik8s.simulation.process import Process, StoreEnvironment
 
@@ -29,15 +30,18 @@ class Disk(StoreEnvironment):
         self.during_sync: Callable[[], None] | None = None
         self._unsynced: list[tuple[int, int, int]] = []  # descriptor, offset, size
 
+    @override
     def allocate(self, fd: int, offset: int, size: int) -> None:
         """Reserve nothing: the file grows as it is written, which keeps the copy after a crash small."""
 
+    @override
     def write(self, fd: int, data: bytes, offset: int) -> int:
         """Write to a file, and remember that a crash may lose the data."""
         written = os.pwrite(fd, data, offset)
         self._unsynced.append((fd, offset, written))
         return written
 
+    @override
     def sync(self, fd: int) -> None:
         """Make the writes to a file survive a crash."""
         if self.during_sync is not None:

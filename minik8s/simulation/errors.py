@@ -1,6 +1,7 @@
 """The guarantees that a simulation checks, and the error that reports a broken one."""
 
 from enum import StrEnum
+from typing import override
 
 
 class Guarantee(StrEnum):
@@ -30,6 +31,7 @@ class Violation(AssertionError):
         self.time = 0.0
         self.repeat = ""
 
+    @override
     def __str__(self) -> str:
         lines = [f"broken guarantee: {self.guarantee}", *(f"  {line}" for line in self.detail.splitlines())]
         lines.append(f"seed {self.seed}, after {self.time:.3f} virtual seconds")

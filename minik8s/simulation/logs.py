@@ -5,6 +5,7 @@ import logging
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime
+from typing import override
 
 from minik8s.componentbase import handlererrors
 from minik8s.simulation.loop import OWNER
@@ -40,6 +41,7 @@ class LogCollector(logging.Handler):
         finally:
             _router.remove()
 
+    @override
     def emit(self, record: logging.LogRecord) -> None:
         """Store a component's record, and pass on any other."""
         process = OWNER.get()
@@ -94,6 +96,7 @@ class _Router(logging.Handler):
                 root.handlers = self._original_handlers
                 root.setLevel(self._original_level)
 
+    @override
     def emit(self, record: logging.LogRecord) -> None:
         """Give a record to the collector of the calling thread, if it has one."""
         if collectors := self._collectors.get(threading.get_ident()):

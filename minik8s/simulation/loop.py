@@ -11,7 +11,7 @@ import sys
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import Context, ContextVar, copy_context
-from typing import Any
+from typing import Any, override
 
 #: The simulated process that the running code belongs to. Tasks and timers inherit it.
 OWNER: ContextVar[Any] = ContextVar("simulated process", default=None)
@@ -58,6 +58,7 @@ class Task(asyncio.Task[Any]):
     number: int
     owner: Any
 
+    @override
     def __hash__(self) -> int:
         return self.number
 
@@ -83,10 +84,12 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
 
     # -- scheduling --
 
+    @override
     def time(self) -> float:
         """Return the virtual seconds since the loop was created."""
         return self.now
 
+    @override
     def call_soon(self, callback: Any, *args: Any, context: Context | None = None) -> Any:  # type: ignore[override]
         """Schedule a callback after those that are ready now."""
         handle = Handle(callback, args, copy_context() if context is None else context, 0.0)
@@ -95,12 +98,14 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
 
     call_soon_threadsafe = call_soon  # type: ignore[assignment]
 
+    @override
     def call_later(  # type: ignore[override]
         self, delay: float, callback: Any, *args: Any, context: Context | None = None
     ) -> Any:
         """Schedule a callback ``delay`` virtual seconds from now."""
         return self.call_at(self.now + delay, callback, *args, context=context)
 
+    @override
     def call_at(  # type: ignore[override]
         self, when: float, callback: Any, *args: Any, context: Context | None = None
     ) -> Any:
@@ -109,10 +114,12 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
         heapq.heappush(self._timers, (when, next(self._sequence), handle))
         return handle
 
+    @override
     def create_future(self) -> asyncio.Future[Any]:
         """Return a future of this loop."""
         return asyncio.Future(loop=self)
 
+    @override
     def create_task(self, coro: Any, *, context: Context | None = None, **options: Any) -> Task:
         """Start a task, and add it to the ``tasks`` of the process that owns it."""
         task = Task.__new__(Task)
@@ -235,24 +242,29 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
         if not self._closed:
             self.create_task(generator.aclose())
 
+    @override
     def close(self) -> None:
         """Drop all scheduled callbacks."""
         self._closed = True
         self._ready.clear()
         self._timers.clear()
 
+    @override
     def is_running(self) -> bool:
         """Return whether ``run`` is in progress."""
         return self._running
 
+    @override
     def is_closed(self) -> bool:
         """Return whether ``close`` was called."""
         return self._closed
 
+    @override
     def get_debug(self) -> bool:
         """Return False: asyncio's debug mode is not supported."""
         return False
 
+    @override
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         """Pass an exception that no task retrieved to ``on_error``."""
         source = context.get("future") or context.get("task")

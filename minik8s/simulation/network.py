@@ -14,12 +14,12 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterable
 from contextvars import Context, copy_context
 from random import Random
-from typing import Any, Protocol
+from typing import Any, Protocol, override
 
 from minik8s.simulation.loop import VirtualTimeLoop
 from minik8s.util import wait
 
-Address = tuple[str, int]
+type Address = tuple[str, int]
 #: The one-way delay of a healthy link, in seconds: the least, and the width of the range above it.
 _LATENCY = 0.0001
 _JITTER = 0.0004
@@ -101,6 +101,7 @@ class Socket(asyncio.Transport):
         self._closed = False
         host.sockets[self] = None
 
+    @override
     def write(self, data: bytes | bytearray | memoryview) -> None:
         """Send data to the other end, unless this end is closed."""
         if data and not self._closed:
@@ -109,10 +110,12 @@ class Socket(asyncio.Transport):
             if self.tap is not None:
                 self.tap(data)
 
+    @override
     def close(self) -> None:
         """Close this end. The other end still receives what was written."""
         self._end(_FIN, None)
 
+    @override
     def abort(self) -> None:
         """Close this end, and reset the other one after it has received what was written."""
         self._end(_RST, None)
@@ -189,34 +192,42 @@ class Socket(asyncio.Transport):
         self._opened = True
         self._protocol.connection_made(self)
 
+    @override
     def is_closing(self) -> bool:
         """Return whether this end is closed."""
         return self._closed
 
+    @override
     def is_reading(self) -> bool:
         """Return whether data is being delivered."""
         return not (self._paused or self._closed)
 
+    @override
     def pause_reading(self) -> None:
         """Stop delivering data until ``resume_reading``."""
         self._paused = True
 
+    @override
     def resume_reading(self) -> None:
         """Deliver data again."""
         self._paused = False
         self._schedule()
 
+    @override
     def get_protocol(self) -> Any:
         """Return the protocol that receives the data."""
         return self._protocol
 
+    @override
     def set_protocol(self, protocol: Any) -> None:
         """Deliver further data to another protocol."""
         self._protocol = protocol
 
+    @override
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
         """Ignore the limits: the buffer is always empty."""
 
+    @override
     def get_write_buffer_size(self) -> int:
         """Return 0: written data is in transit at once."""
         return 0

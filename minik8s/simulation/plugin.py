@@ -1,7 +1,5 @@
 """The pytest plugin for simulated clusters. Every pytest run loads it, so it imports nothing until a test needs one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 

@@ -9,7 +9,7 @@ import functools
 from collections.abc import Callable, Coroutine, Iterator
 from contextvars import Context
 from random import Random
-from typing import Any
+from typing import Any, override
 from weakref import WeakKeyDictionary
 
 from prometheus_client import CollectorRegistry
@@ -32,6 +32,7 @@ class Loop(VirtualTimeLoop):
     #: The wall-clock time at loop time 0, in seconds since the epoch.
     epoch = 0.0
 
+    @override
     async def create_connection(self, protocol_factory: Any, host: Any = None, port: Any = None, **options: Any) -> Any:
         """Connect over the simulated network. Raises OSError if TLS or an existing socket is asked for."""
         if options.get("ssl") or options.get("sock"):
@@ -39,6 +40,7 @@ class Loop(VirtualTimeLoop):
         process = current()
         return await process.network.connect(process, protocol_factory, (host, port))
 
+    @override
     async def create_server(self, protocol_factory: Any, host: Any = None, port: Any = None, **options: Any) -> Any:
         """Listen on the simulated network. Raises OSError if TLS is asked for."""
         if options.get("ssl"):
@@ -46,6 +48,7 @@ class Loop(VirtualTimeLoop):
         listener: Listener = options.get("sock") or current().bind(host, port)
         return listener.accept(protocol_factory)
 
+    @override
     def run_in_executor(self, executor: Any, func: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
         """Run a function on the loop itself, after the seeded delay that a thread would have taken."""
         future = self.create_future()
@@ -60,12 +63,14 @@ class Loop(VirtualTimeLoop):
         self.call_later(current().random.uniform(*_THREAD_SECONDS), call)
         return future
 
+    @override
     async def subprocess_exec(self, protocol_factory: Any, *command: Any, **options: Any) -> Any:
         """Start a real child process that answers each request in no virtual time. See :mod:`.child`."""
         child = Child(protocol_factory(), command, options.get("env"))
         current().sockets[child] = None  # type: ignore[index]
         return child, child.protocol
 
+    @override
     def add_signal_handler(self, sig: int, callback: Any, *args: Any) -> None:  # type: ignore[override]
         """Register a handler for a signal to the calling simulated process."""
         current().signal_handlers[sig] = functools.partial(callback, *args)
@@ -91,10 +96,12 @@ class StoreEnvironment(environment.Environment):
         self._process = process
         self.random = process.random
 
+    @override
     def time(self) -> float:
         """Return the simulated wall-clock time."""
         return self._process.time()
 
+    @override
     def monotonic(self) -> float:
         """Return the virtual time."""
         return self._process.loop.now
@@ -123,30 +130,37 @@ class Process(World):
         self._context.run(enter, self)
         self._context.run(environment.enter, StoreEnvironment(self))
 
+    @override
     def __str__(self) -> str:
         return self.name
 
+    @override
     def time(self) -> float:
         """Return the simulated wall-clock time."""
         return self.loop.epoch + self.loop.now
 
+    @override
     def monotonic(self) -> float:
         """Return the virtual time."""
         return self.loop.now
 
+    @override
     def urandom(self, size: int) -> bytes:
         """Return seeded bytes."""
         return self.random.randbytes(size)
 
+    @override
     def getenv(self, name: str) -> str:
         """Return a variable of ``environ``."""
         return self.environ.get(name, "")
 
+    @override
     def bind(self, host: str, port: int) -> Any:
         """Bind a port of this process's host, which has only one address."""
         return self.network.bind(self, port)
 
     @functools.cached_property
+    @override
     def metrics_registry(self) -> CollectorRegistry:
         """A Prometheus registry of this process alone."""
         return CollectorRegistry()

@@ -22,9 +22,9 @@ from minik8s.testing.timeouts import scaled
 from minik8s.util.formats.yamlwriter import dump
 
 #: A path, the text of a manifest, an object, or several of them.
-Manifest = str | os.PathLike[str] | Object | Iterable["Manifest"]
+type Manifest = str | os.PathLike[str] | Object | Iterable[Manifest]
 #: A condition type, a ``kubectl wait --for`` value, or a predicate on the object.
-Condition = str | Callable[[Object], Any] | None
+type Condition = str | Callable[[Object], Any] | None
 
 FIELD_MANAGER = "mk8s-testing"
 #: A failure message omits the spec of an object that has more lines than this.

@@ -1,7 +1,5 @@
 """The pytest plugin. Every pytest run loads it, so it imports next to nothing until a test requests a cluster."""
 
-from __future__ import annotations
-
 import copy
 import os
 import sys

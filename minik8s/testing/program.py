@@ -13,7 +13,7 @@ from minik8s.testing.timeouts import scaled
 from minik8s.util import wait
 
 #: Text in a program's output, or a function that returns something true.
-Ready = str | Callable[[], Any] | None
+type Ready = str | Callable[[], Any] | None
 
 #: The seconds from SIGTERM to SIGKILL.
 _GRACE_PERIOD = 10.0

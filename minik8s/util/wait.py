@@ -9,7 +9,7 @@ Times are in seconds, and a ``timeout`` of None never expires. The caller says w
 import logging
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 from minik8s.util.world import current_world
 
@@ -58,6 +58,7 @@ class AsyncAttempts(AsyncIterator[None]):
         self._has_begun = False
         self._has_expired = False
 
+    @override
     async def __anext__(self) -> None:
         if self._has_expired:
             raise StopAsyncIteration

@@ -29,7 +29,7 @@ _MAX_AGE = 30
 _BEHIND_STUB = resolvconf.BEHIND_STUB
 
 #: A query without its two-byte ID, and whether it came over TCP.
-Key = tuple[bytes, bool]
+type Key = tuple[bytes, bool]
 
 
 class Forwarder:

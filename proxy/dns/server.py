@@ -4,7 +4,7 @@ import asyncio
 import ipaddress
 import socket
 from collections import Counter
-from typing import Any
+from typing import Any, override
 
 from minik8s.proxy.dns import message
 from minik8s.proxy.dns.forwarder import Forwarder
@@ -25,7 +25,7 @@ _MAX_CONNECTIONS_PER_CLIENT = 256
 _RECEIVE_BUFFER_BYTES = 1 << 20
 _IDLE_SECONDS = 10.0
 
-Client = tuple[str, int]
+type Client = tuple[str, int]
 
 
 class Limit:
@@ -104,9 +104,11 @@ class DnsServer(asyncio.DatagramProtocol):
 
     # --- UDP
 
+    @override
     def connection_made(self, transport: Any) -> None:
         self._transport = transport
 
+    @override
     def datagram_received(self, data: bytes, addr: Client) -> None:
         assert self._transport is not None
         if not message.is_query(data) or not self._serves(addr[0]):

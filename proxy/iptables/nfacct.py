@@ -6,6 +6,7 @@ Upstream: ``pkg/proxy/util/nfacct``. The messages' layout is in linux/netfilter/
 import contextlib
 import logging
 from collections.abc import Iterator
+from typing import override
 
 from prometheus_client.core import REGISTRY, CounterMetricFamily
 from prometheus_client.registry import Collector
@@ -65,6 +66,7 @@ class _Collector(Collector):
     def describe(self) -> list[CounterMetricFamily]:
         return []  # or registering would read the counter
 
+    @override
     def collect(self) -> Iterator[CounterMetricFamily]:
         try:
             with _Counter() as counter:

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, override
 
 from minik8s.proxy import metrics
 from minik8s.proxy.endpoint import Endpoint
@@ -26,11 +26,13 @@ class IptablesProxier(BaseProxier[PortRules]):
         self._has_counter = False
         self._has_random_fully = False
 
+    @override
     def _port_rules(self, port: ServicePort, endpoints: Sequence[Endpoint]) -> PortRules:
         is_counted = self._has_counter and port.node_port
         settings = replace(self._settings, count_localhost=True) if is_counted else self._settings
         return port_rules(port, endpoints, settings)
 
+    @override
     async def _write(self, services: set[str], *, full: bool) -> list[PortId]:
         if self.set_up_counter and any(port.node_port for key in services for port in self._tracker.ports(key)):
             self._has_counter = await self.set_up_counter(self._iptables)
@@ -55,5 +57,6 @@ class IptablesProxier(BaseProxier[PortRules]):
         settings = replace(self._settings, random_fully=self._has_random_fully)
         return restore_input(self._sorted_rules(), settings, changed=changed, stale_chains=stale_chains)
 
+    @override
     async def _alive(self) -> bool:
         return await self._iptables.canary_alive()

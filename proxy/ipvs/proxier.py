@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Sequence
 from ipaddress import ip_address
-from typing import Any
+from typing import Any, override
 
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.ipvs import TABLE, link, servers, table
@@ -44,12 +44,15 @@ class IpvsProxier(BaseProxier[dict[Place, Server]]):
         self._programmed: dict[Place, Programmed] = {}
         self._content: table.Content | None = None
 
+    @override
     def _full_sync_period(self) -> float:
         return _FULL_SYNC_SECONDS
 
+    @override
     def _port_rules(self, port: ServicePort, endpoints: Sequence[Endpoint]) -> dict[Place, Server]:
         return servers.port_servers(port, endpoints, self._settings, self._node_port_ips)
 
+    @override
     async def _write(self, services: set[str], *, full: bool) -> list[PortId]:
         if full:
             await self._read_kernel()
@@ -106,6 +109,7 @@ class IpvsProxier(BaseProxier[dict[Place, Server]]):
 
         await asyncio.to_thread(entered)
 
+    @override
     async def _alive(self) -> bool:
         with self._enter(), nftables.Nftables() as kernel:
             return kernel.has_table(TABLE, nftsets.FAMILIES[self._settings.family].table)

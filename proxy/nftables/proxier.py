@@ -4,7 +4,7 @@ import logging
 from collections.abc import Sequence
 from functools import partial
 from itertools import chain
-from typing import Any
+from typing import Any, override
 
 from prometheus_client import Counter
 
@@ -55,9 +55,11 @@ class NftablesProxier(BaseProxier[Part]):
             self._service_cidrs = networks
             self.trigger_full()
 
+    @override
     def _port_rules(self, port: ServicePort, endpoints: Sequence[Endpoint]) -> Part:
         return part(port, endpoints, self._settings)
 
+    @override
     async def _write(self, services: set[str], *, full: bool) -> list[PortId]:
         """Write the rules of the changed Services, or with ``full`` the whole table. Return the affected ports."""
         old = self._parts(services)
@@ -115,6 +117,7 @@ class NftablesProxier(BaseProxier[Part]):
             log.warning("cannot delete %d empty chains: %s", len(old), error)
             _cleanup_failures.inc()
 
+    @override
     async def _alive(self) -> bool:
         try:
             return await self._kernel.call(

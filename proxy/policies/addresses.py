@@ -5,7 +5,7 @@ from bisect import bisect_right
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network, summarize_address_range
 
-Range = tuple[int, int]  # first and last, inclusive
+type Range = tuple[int, int]  # first and last, inclusive
 
 EVERYWHERE: tuple[Range, ...] = ((0, 2**32 - 1),)
 _EVERYWHERE6: tuple[Range, ...] = ((0, 2**128 - 1),)

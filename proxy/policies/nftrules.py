@@ -8,6 +8,7 @@ ones. A change fills new chains, which no packet reaches, and then points the ba
 small, so a change is atomic even in a user namespace, where it may take many transactions.
 """
 
+import itertools
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from ipaddress import IPv4Address, IPv6Address
@@ -29,7 +30,7 @@ _ICMP = {4: 1, 6: 58}
 _MAX_ELEMENTS = 128
 
 #: Chains by name, each a list of rules. A chain comes after those that it calls.
-Chains = dict[str, list[str]]
+type Chains = dict[str, list[str]]
 
 
 def chains(decisions: Decisions, family: int, generation: str) -> Chains:
@@ -143,8 +144,7 @@ def _range(first: str, last: str) -> str:
 
 def _sets(elements: Sequence[str]) -> list[str]:
     """Return the anonymous sets that have the elements between them."""
-    starts = range(0, len(elements), _MAX_ELEMENTS)
-    return ["{ " + ", ".join(elements[start : start + _MAX_ELEMENTS]) + " }" for start in starts]
+    return ["{ " + ", ".join(batch) + " }" for batch in itertools.batched(elements, _MAX_ELEMENTS, strict=False)]
 
 
 def steps(table: Table, wanted: Chains, present: Collection[str]) -> Iterator[Step]:

@@ -41,7 +41,7 @@ PODS = "cbr0"
 _MAX_MULTIPORT = 15
 
 #: Chains by name, each a list of rules without ``-A NAME``.
-Chains = dict[str, list[str]]
+type Chains = dict[str, list[str]]
 
 
 def chains(verdicts: Mapping[str, PodIsolation], interface: str = PODS, family: int = 4) -> Chains:

@@ -20,17 +20,17 @@ INGRESS = "Ingress"
 EGRESS = "Egress"
 
 #: A lower-case protocol and port ranges. Both empty: all traffic; no ranges: any port.
-Ports = tuple[str, tuple[Range, ...]]
+type Ports = tuple[str, tuple[Range, ...]]
 ANYTHING: Ports = ("", ())
 
 #: What a policy allows in one direction: the peers' address ranges, by protocol and ports.
-Allowed = dict[Ports, tuple[Range, ...]]
+type Allowed = dict[Ports, tuple[Range, ...]]
 #: One entry of :data:`Allowed`.
-_Permission = tuple[Ports, tuple[Range, ...]]
+type _Permission = tuple[Ports, tuple[Range, ...]]
 
 
 #: ``((name, protocol), number)``, sorted. Several containers may use one name.
-NamedPorts = tuple[tuple[tuple[str, str], int], ...]
+type NamedPorts = tuple[tuple[tuple[str, str], int], ...]
 
 
 class Pod(NamedTuple):

@@ -18,7 +18,7 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, override
 
 from minik8s.componentbase import logs, process
 from minik8s.componentbase.flags import flag, parse
@@ -41,7 +41,7 @@ _MAPPING = re.compile(r"(tcp|udp):([\d.]+):(\d+):([\d.]+:\d+(?:\+[\d.]+:\d+)*(?:
 
 #: A port mapping: the protocol, the host's address and port, the targets to try in order, and how many of the first
 #: of those take turns.
-Way = tuple[str, str, int, tuple[tuple[str, int], ...], int]
+type Way = tuple[str, str, int, tuple[tuple[str, int], ...], int]
 
 
 def _parse_mappings(text: str) -> tuple[Way, ...]:
@@ -80,6 +80,7 @@ class _InOrder(Balancer):
         self._peers = peers
         self._turns = itertools.cycle(range(peers))
 
+    @override
     def choices(self, client_ip: str) -> list[Endpoint]:
         start = next(self._turns)
         return [*self._endpoints[start : self._peers], *self._endpoints[:start], *self._endpoints[self._peers :]]
@@ -93,6 +94,7 @@ class _FromFile(Balancer):
         self._path = Path(path)
         self._addresses: list[str] = []
 
+    @override
     def choices(self, client_ip: str) -> list[Endpoint]:
         with contextlib.suppress(FileNotFoundError):  # while the file is being replaced, it is missing or incomplete
             line = self._path.read_text()

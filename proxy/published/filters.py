@@ -33,7 +33,7 @@ _MARK_OFFSET = 0xFFFFF000 + 20
 _DESTINATION_PORT_OFFSET = 2
 
 #: An operation, how many instructions to skip if its condition holds, how many if not, and the operand.
-_Instruction = tuple[int, int, int, int]
+type _Instruction = tuple[int, int, int, int]
 _PASS = (_RETURN, 0, 0, 0xFFFFFFFF)
 _DROP = (_RETURN, 0, 0, 0)
 

@@ -9,6 +9,7 @@ order. Releases read each other's lists, so an entry's state may only gain keys.
 """
 
 import contextlib
+import itertools
 import logging
 import os
 import socket
@@ -27,7 +28,7 @@ log = logging.getLogger(__name__)
 _DESCRIPTORS_PER_MESSAGE = 253
 
 #: Sockets, and what their owner must know about them.
-Entry = tuple[list[socket.socket], Any]
+type Entry = tuple[list[socket.socket], Any]
 
 
 class Handover:
@@ -89,8 +90,8 @@ class Handover:
             file.write(orjson.dumps(self._index))
             file.seek(0)
             descriptors = [file.fileno(), *self._unsent]
-            for start in range(0, len(descriptors), _DESCRIPTORS_PER_MESSAGE):
-                socket.send_fds(self._mailbox[0], [b"."], descriptors[start : start + _DESCRIPTORS_PER_MESSAGE])
+            for batch in itertools.batched(descriptors, _DESCRIPTORS_PER_MESSAGE, strict=False):
+                socket.send_fds(self._mailbox[0], [b"."], batch)
 
     def _receive(self, end: socket.socket) -> None:
         end.setblocking(False)

@@ -4,7 +4,7 @@ import asyncio
 import socket
 from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
-from typing import Any
+from typing import Any, override
 
 from minik8s.util.linux import netns
 from minik8s.util.world import World
@@ -40,12 +40,14 @@ class Network(World):
         listener.bind((host, port))
         return listener
 
+    @override
     async def connect(self, protocol: Any, host: str, port: int, **options: Any) -> Any:
         sock = await self.connected(socket.SOCK_STREAM, host, port)
         if options.get("ssl"):
             options.setdefault("server_hostname", host)
         return await asyncio.get_running_loop().create_connection(protocol, sock=sock, **options)
 
+    @override
     async def connect_datagrams(self, protocol: Any, host: str, port: int) -> Any:
         sock = await self.connected(socket.SOCK_DGRAM, host, port)
         return await asyncio.get_running_loop().create_datagram_endpoint(protocol, sock=sock)

@@ -19,7 +19,7 @@ log = logging.getLogger(__name__)
 
 _RETRY_SECONDS = 2.0
 
-Listener = tuple[str, str, int]  # protocol, address, port
+type Listener = tuple[str, str, int]  # protocol, address, port
 
 
 class Target(NamedTuple):
@@ -30,7 +30,7 @@ class Target(NamedTuple):
 
 
 #: Creates a relay for a protocol.
-Lead = Callable[[str, Target], TcpRelay | UdpRelay]
+type Lead = Callable[[str, Target], TcpRelay | UdpRelay]
 
 
 def listeners(services: Sequence[v1.Service]) -> dict[Listener, Target]:

@@ -42,7 +42,7 @@ _ICMP_CODES = {
 _SOL_RAW = 255
 _ICMP_FILTER = 1
 
-Ancillary = list[tuple[int, int, bytes]]
+type Ancillary = list[tuple[int, int, bytes]]
 
 
 def addresses_of(packet: bytes) -> tuple[str, str]:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 _MAX_EVENTS = 64
 
 #: Takes the epoll events that have occurred.
-Callback = Callable[[int], None]
+type Callback = Callable[[int], None]
 
 
 class Poller:

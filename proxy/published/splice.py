@@ -8,6 +8,7 @@ import os
 import select
 import socket
 from dataclasses import dataclass
+from typing import override
 
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.published.connections import Connections, prepare, was_connected
@@ -55,13 +56,16 @@ class SplicingRelay(TcpRelay):
     def _table(self) -> Connections:
         return self._shared or Connections()
 
+    @override
     async def start(self, host: str, port: int) -> None:
         inherited = self._shared and self._shared.handover.take_socket(_handover_name(host, port))
         await self.start_on(inherited or socket.create_server((host, port)))
 
+    @override
     async def start_on(self, listener: socket.socket) -> None:
         self._listener = Listener(_handover_name(*listener.getsockname()[:2]), listener, self._table, self._on_client)
 
+    @override
     async def stop(self) -> None:
         if self._listener:
             self._listener.close()

@@ -35,7 +35,7 @@ _RECEIVE_BUFFER = 4 << 20
 _IP_BIND_ADDRESS_NO_PORT = 24
 
 #: A redirected connection, as the listener sees it: the client, and the relay's own address.
-_Flow = tuple[Address, Address]
+type _Flow = tuple[Address, Address]
 
 
 @dataclass(slots=True)

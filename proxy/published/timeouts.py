@@ -32,9 +32,9 @@ _NODE_NETWORKS = "mk8s*"
 _RESET_SECONDS = 10.0
 
 #: A connection's source and destination.
-_Flow = tuple[Address, Address]
+type _Flow = tuple[Address, Address]
 #: Takes the pod's socket, or None if that cannot be had. It runs in another thread, and does not keep the socket.
-_Use = Callable[[socket.socket | None], None]
+type _Use = Callable[[socket.socket | None], None]
 
 
 class Timeouts:

@@ -45,9 +45,9 @@ _ANCILLARY_BYTES = 64
 _EMPTY_DATAGRAM = struct.pack("!H2x", 8)
 
 #: A redirected flow, as the listener sees it: the client, and the relay's own address.
-_Flow = tuple[Address, Address]
+type _Flow = tuple[Address, Address]
 #: A socket in the cluster, and whether it sends to the machine itself.
-_Key = tuple[Address, bool]
+type _Key = tuple[Address, bool]
 
 
 @dataclass(slots=True)
@@ -65,7 +65,7 @@ class _Mapping:
 
 
 #: A flow's mapping, and its destination as the machine knows it.
-_Route = tuple[_Mapping, Address]
+type _Route = tuple[_Mapping, Address]
 
 
 class UdpEgress:

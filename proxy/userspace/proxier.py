@@ -27,7 +27,7 @@ from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 
-Listener = tuple[str, int]  # (address, port)
+type Listener = tuple[str, int]  # (address, port)
 
 
 class _Access(Enum):

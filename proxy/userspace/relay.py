@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import socket
-from typing import Any
+from typing import Any, override
 
 from minik8s.net.relay import Connection, join, reset
 from minik8s.proxy.userspace import wildcard
@@ -19,7 +19,7 @@ UDP_IDLE_SECONDS = 60.0
 #: Beyond this, a new client displaces the one that has been silent for longest. DNS clients never reuse a port.
 _MAX_UDP_CLIENTS = 1024
 
-Address = tuple[str, int]
+type Address = tuple[str, int]
 
 
 class TcpRelay:
@@ -110,9 +110,11 @@ class UdpRelay(asyncio.DatagramProtocol):
         for flow in list(self._flows.values()):
             flow.close()
 
+    @override
     def connection_made(self, transport: Any) -> None:
         self._transport = transport
 
+    @override
     def datagram_received(self, data: bytes, addr: Address) -> None:
         flow = self._flows.pop(addr, None)
         if flow is None:
@@ -170,6 +172,7 @@ class _UdpFlow(asyncio.DatagramProtocol):
         self.endpoint = ""
         self._idle_timer = asyncio.get_running_loop().call_later(UDP_IDLE_SECONDS, self.close)
 
+    @override
     def connection_made(self, transport: Any) -> None:
         if self._closed:
             transport.close()
@@ -179,10 +182,12 @@ class _UdpFlow(asyncio.DatagramProtocol):
             transport.sendto(data)
         self._waiting.clear()
 
+    @override
     def datagram_received(self, data: bytes, addr: Address) -> None:
         self._restart_idle_timer()
         self._relay.answer(data, self._client)
 
+    @override
     def error_received(self, exc: Exception) -> None:
         # The endpoint's port is closed: let the client's next datagram try another.
         self.close()

@@ -20,7 +20,7 @@ _MAX_DATAGRAM = 65535
 _BATCH = 32
 
 #: A client's address and port, and the packed local address that it has called.
-Client = tuple[str, int, bytes]
+type Client = tuple[str, int, bytes]
 
 
 class WildcardTransport:

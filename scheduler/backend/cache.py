@@ -19,7 +19,7 @@ from minik8s.scheduler.placed import PlacedPods, Topology
 
 _MAX_TOPOLOGIES = 64
 #: Says whether a node is part of a topology.
-_Includes = Callable[[NodeInfo], bool] | None
+type _Includes = Callable[[NodeInfo], bool] | None
 
 
 class Cache:

@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Container, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from pydantic import BaseModel, ValidationError
 
@@ -72,6 +72,7 @@ class ExtenderPlugin(Plugin):
     def __init__(self) -> None:
         self.results: dict[str, ExtenderResult] = {}
 
+    @override
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
         result = self.results.get(pod.uid)
         if result is None:
@@ -80,6 +81,7 @@ class ExtenderPlugin(Plugin):
             raise result.error
         return result.allowed or None
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         result = self.results.get(pod.uid)
         if result is None or not result.refused:
@@ -92,6 +94,7 @@ class ExtenderPlugin(Plugin):
 
         return check
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         result = self.results.get(pod.uid)
         if result is None or not result.scores:
@@ -100,6 +103,7 @@ class ExtenderPlugin(Plugin):
         return lambda node: scores.get(node.name, 0)
 
     @staticmethod
+    @override
     def normalize(scores: Sequence[float]) -> list[int]:
         """Return the scores unchanged: they are already weighted and have no upper bound."""
         return list(map(int, scores))
@@ -318,6 +322,7 @@ class ExtendedWriter(PodWriter):
         super().__init__(client, scheduler_name)
         self._extenders = extenders
 
+    @override
     async def bind(self, pod: PodInfo, node_name: str) -> None:
         binder = self._extenders.binder(pod)
         if binder is None:

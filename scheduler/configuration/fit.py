@@ -3,7 +3,7 @@
 import copy
 import math
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, override
 
 from minik8s.scheduler.configuration.arguments import FitArguments, Ratio, ScoringStrategy
 from minik8s.scheduler.framework.event import ClusterEvent
@@ -15,7 +15,7 @@ from minik8s.scheduler.plugins.resources_fit import NodeResourcesFit
 _MAX_SHAPE_SCORE = 10
 
 #: Scores one resource of a node: (requested, allocatable) -> 0 to 100.
-_Scorer = Callable[[int, int], int]
+type _Scorer = Callable[[int, int], int]
 
 
 class ConfiguredFit(NodeResourcesFit):
@@ -30,9 +30,11 @@ class ConfiguredFit(NodeResourcesFit):
         self._ignored = frozenset((*arguments.ignoredResources, *ignored))
         self._ignored_groups = frozenset(arguments.ignoredResourceGroups)
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         return super().filter(self._without_ignored_resources(pod), cluster)
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         return super().hint(event, self._without_ignored_resources(pod), old, new)
 
@@ -50,6 +52,7 @@ class ConfiguredFit(NodeResourcesFit):
     def _ignores(self, name: str) -> bool:
         return name in self._ignored or name.partition("/")[0] in self._ignored_groups
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         weighted = [
             (resource.name, resource.weight, request)

@@ -1,7 +1,7 @@
 """Builds each profile's plugins: upstream's defaults, modified by the configuration."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, override
 
 from minik8s.scheduler.configuration.arguments import (
     FitArguments,
@@ -137,15 +137,19 @@ class _SinglePointPlugin(Plugin):
         self.events = plugin.events
         self.normalize = plugin.normalize
 
+    @override
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
         return self._plugin.narrow(pod) if self._filters else None
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         return self._plugin.filter(pod, cluster) if self._filters else None
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         return self._plugin.score(pod, cluster, feasible) if not self._filters else None
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         return self._plugin.hint(event, pod, old, new)
 
@@ -160,6 +164,7 @@ class _HintRouter(Plugin):
         for plugin in plugins.values():
             self.events |= plugin.events
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         plugin = self._plugins.get(pod.scheduler_name)
         return plugin is None or plugin.hint(event, pod, old, new)

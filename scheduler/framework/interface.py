@@ -9,7 +9,7 @@ pod or a node. ``local``, ``events`` and ``hint`` opt in to shortcuts. A plugin 
 
 import inspect
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any, Protocol, override
 
 from minik8s.scheduler.framework.event import ClusterEvent
 from minik8s.scheduler.framework.node import NodeInfo
@@ -33,12 +33,13 @@ class Rejection:
         self.resolvable = resolvable
         self.fatal = fatal
 
+    @override
     def __repr__(self) -> str:
         return f"Rejection({self.plugin}: {', '.join(self.reasons)})"
 
 
-NodeFilter = Callable[[NodeInfo], Rejection | None]
-NodeScore = Callable[[NodeInfo], float]
+type NodeFilter = Callable[[NodeInfo], Rejection | None]
+type NodeScore = Callable[[NodeInfo], float]
 
 
 class ClusterView(Protocol):
@@ -84,6 +85,7 @@ class Plugin:
     weight: int = 1
     events: ClusterEvent = ~ClusterEvent(0)  # all of them
 
+    @override
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
         cls.local = vars(cls).get("local", False)

@@ -8,7 +8,7 @@ from minik8s.scheduler.framework.event import ClusterEvent
 from minik8s.scheduler.framework.pod import PodInfo
 from minik8s.scheduler.resources import Allocatable
 
-Taint = tuple[str, str, str]  # (key, value, effect)
+type Taint = tuple[str, str, str]  # (key, value, effect)
 
 ZONE_LABEL = "topology.kubernetes.io/zone"
 REGION_LABEL = "topology.kubernetes.io/region"

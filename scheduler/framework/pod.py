@@ -1,6 +1,6 @@
 """PodInfo: a pod with the values that scheduling needs, computed once."""
 
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 import orjson
 
@@ -67,6 +67,7 @@ class PodInfo:
         self._shape: bytes | None = None
         self._terms: _Terms | None = None
 
+    @override
     def __repr__(self) -> str:
         return f"PodInfo({self.key})"
 

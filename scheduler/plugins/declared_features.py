@@ -3,7 +3,7 @@
 Of upstream's features that are on by default, only the restart rule ``RestartAllContainers`` affects scheduling.
 """
 
-from typing import Any
+from typing import Any, override
 
 from minik8s.api import restarts
 from minik8s.scheduler.framework.event import ClusterEvent
@@ -26,11 +26,13 @@ class NodeDeclaredFeatures(Plugin):
         | ClusterEvent.NODE_OTHER
     )
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         if not _restarts_all(pod):
             return None
         return lambda node: None if _can_restart_all(node) else _UNDECLARED
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         return isinstance(new, NodeInfo) and _can_restart_all(new)
 

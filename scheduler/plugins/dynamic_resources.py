@@ -5,7 +5,7 @@ It prefers the nodes that can give a request with ``firstAvailable`` one of its 
 
 from collections.abc import Container, Coroutine, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 from minik8s.api import resourceclaims
 from minik8s.apimachinery import meta
@@ -47,6 +47,7 @@ class DynamicResources(Plugin):
         self._devices = devices
         self._budget: Any = None  # search budget of the pod being scheduled
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         """Return whether to retry the pod. A claim event counts only if the claim is the pod's or was deallocated."""
         if not event & ClusterEvent.DEVICE_CLAIM:
@@ -69,6 +70,7 @@ class DynamicResources(Plugin):
 
     # --- pre-filter
 
+    @override
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
         if not pod.spec.get("resourceClaims"):
             return None
@@ -119,6 +121,7 @@ class DynamicResources(Plugin):
         unallocated = [claim for claim in self._claims(pod) if resourceclaims.allocation(claim) is None]
         return Allocator(self._devices, self._selector_cache, unallocated, self._budget) if unallocated else None
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         if not pod.spec.get("resourceClaims"):
             return None
@@ -146,6 +149,7 @@ class DynamicResources(Plugin):
 
     # --- score
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         if not pod.spec.get("resourceClaims"):
             return None

@@ -1,6 +1,7 @@
 """The ImageLocality plugin: prefers nodes that already have the pod's images, weighted by image size."""
 
 from collections.abc import Sequence
+from typing import override
 
 from minik8s.scheduler.framework.interface import MAX_SCORE, ClusterView, NodeScore, Plugin
 from minik8s.scheduler.framework.node import NodeInfo
@@ -20,6 +21,7 @@ class ImageLocality(Plugin):
     name = "ImageLocality"
     local = True  # cached: it must read no more of the pod than PodInfo.shape holds
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         containers = [*(pod.spec.get("initContainers") or ()), *(pod.spec.get("containers") or ())]
         images = [container.get("image") for container in containers]

@@ -5,7 +5,7 @@ Required anti-affinity is symmetric: a pod is also kept away from existing pods 
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, override
 
 from minik8s.scheduler.affinity import PodAffinityTerm
 from minik8s.scheduler.framework.event import ClusterEvent
@@ -19,7 +19,7 @@ _AFFINITY = Rejection(_NAME, "node(s) didn't match pod affinity rules", resolvab
 _ANTI_AFFINITY = Rejection(_NAME, "node(s) didn't match pod anti-affinity rules", resolvable=True)
 _EXISTING = Rejection(_NAME, "node(s) didn't satisfy existing pods anti-affinity rules", resolvable=True)
 
-Pair = tuple[str, str]  # (topology key, value)
+type Pair = tuple[str, str]  # (topology key, value)
 
 
 class InterPodAffinity(Plugin):
@@ -45,6 +45,7 @@ class InterPodAffinity(Plugin):
 
     # --- filter
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         has_affinity = pod.has_affinity
         affinity = pod.required_affinity if has_affinity else []
@@ -108,6 +109,7 @@ class InterPodAffinity(Plugin):
 
     # --- score
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         preferred = pod.has_affinity and (pod.preferred_affinity or pod.preferred_anti_affinity)
         if not preferred and (self._ignore_existing_preferences or not cluster.affinity_nodes):
@@ -130,6 +132,7 @@ class InterPodAffinity(Plugin):
         return lambda node: sum(topology.get(pair, 0) for pair in node.labels.items())
 
     @staticmethod
+    @override
     def normalize(scores: Sequence[float]) -> list[int]:
         lowest = min(scores, default=0)
         highest = max(scores, default=0)
@@ -139,6 +142,7 @@ class InterPodAffinity(Plugin):
 
     # --- events
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         if not event & (ClusterEvent.POD_ADD | ClusterEvent.POD_DELETE | ClusterEvent.POD_LABELS):
             return True

@@ -1,7 +1,7 @@
 """The NodeAffinity plugin: filters and scores nodes by ``nodeSelector`` and node affinity."""
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, override
 
 from minik8s.api import nodeaffinity
 from minik8s.apimachinery import v1
@@ -11,7 +11,7 @@ from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, NodeS
 from minik8s.scheduler.framework.node import NodeInfo
 from minik8s.scheduler.framework.pod import PodInfo
 
-Matcher = Callable[[NodeInfo], bool]
+type Matcher = Callable[[NodeInfo], bool]
 
 _NAME = "NodeAffinity"
 _MISMATCH = Rejection(_NAME, "node(s) didn't match Pod's node affinity/selector", resolvable=False)
@@ -71,10 +71,12 @@ class NodeAffinity(Plugin):
         self._added = node_selector_matcher(required) if required is not None else None
         self._added_preferred = _preferred(added)
 
+    @override
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
         names = named_nodes((pod.spec.get("affinity") or {}).get("nodeAffinity"))
         return names if names is None or names else _CONFLICT
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         added = self._added
         pod_matcher = required_matcher(pod.spec)
@@ -88,12 +90,14 @@ class NodeAffinity(Plugin):
 
         return check
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         terms = [*self._added_preferred, *_preferred((pod.spec.get("affinity") or {}).get("nodeAffinity"))]
         if not terms:
             return None
         return lambda node: sum(weight for weight, matches in terms if matches(node))
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         if event & ClusterEvent.OWN_CHANGE:
             return True

@@ -1,6 +1,6 @@
 """The NodeName plugin: restricts a pod that sets ``spec.nodeName`` to that node."""
 
-from typing import Any
+from typing import Any, override
 
 from minik8s.scheduler.framework.event import ClusterEvent
 from minik8s.scheduler.framework.interface import ClusterView, NodeFilter, Plugin, Rejection
@@ -15,11 +15,13 @@ class NodeName(Plugin):
     local = True  # cached: it must read no more of the pod than PodInfo.shape holds
     events = ClusterEvent.NODE_ADD
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         wanted = pod.node_name
         if not wanted:
             return None
         return lambda node: None if node.name == wanted else _MISMATCH
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: NodeInfo) -> bool:
         return new.name == pod.node_name

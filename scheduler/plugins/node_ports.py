@@ -1,6 +1,6 @@
 """The NodePorts plugin: rejects nodes on which one of the pod's host ports is in use."""
 
-from typing import Any
+from typing import Any, override
 
 from minik8s.api.hostports import conflict
 from minik8s.scheduler.framework.event import ClusterEvent
@@ -16,6 +16,7 @@ class NodePorts(Plugin):
     local = True  # cached: it must read no more of the pod than PodInfo.shape holds
     events = ClusterEvent.NODE_ADD | ClusterEvent.POD_DELETE
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         wanted = pod.ports
         if not wanted:
@@ -29,6 +30,7 @@ class NodePorts(Plugin):
 
         return check
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         if event & ClusterEvent.POD_DELETE:
             return conflict(pod.ports, old.ports)

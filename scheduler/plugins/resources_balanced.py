@@ -1,6 +1,7 @@
 """The NodeResourcesBalancedAllocation plugin: prefers nodes whose use of CPU and memory the pod evens out."""
 
 from collections.abc import Sequence
+from typing import override
 
 from minik8s.scheduler.framework.interface import MAX_SCORE, ClusterView, NodeScore, Plugin
 from minik8s.scheduler.framework.node import NodeInfo
@@ -13,6 +14,7 @@ class NodeResourcesBalancedAllocation(Plugin):
     name = "NodeResourcesBalancedAllocation"
     local = True  # cached: it must read no more of the pod than PodInfo.shape holds
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         requests = pod.requests
         if requests.best_effort:

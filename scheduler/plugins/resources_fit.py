@@ -1,7 +1,7 @@
 """The NodeResourcesFit plugin: rejects nodes without room for the pod's requests, and prefers the least allocated."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, override
 
 from minik8s.scheduler.framework.event import ClusterEvent
 from minik8s.scheduler.framework.interface import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
@@ -46,6 +46,7 @@ class NodeResourcesFit(Plugin):
     local = True  # cached: it must read no more of the pod than PodInfo.shape holds
     events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_ALLOCATABLE | ClusterEvent.FREED | ClusterEvent.OWN_CHANGE
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         requests = pod.requests
 
@@ -59,6 +60,7 @@ class NodeResourcesFit(Plugin):
 
         return check
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         """Return a function that rates a node by the share of its CPU and memory that the pod would leave free."""
         cpu = pod.requests.nonzero_cpu  # a container without a request counts with a small default
@@ -78,6 +80,7 @@ class NodeResourcesFit(Plugin):
 
         return least_allocated
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         if event & ClusterEvent.OWN_CHANGE:  # the pending pod itself was updated
             return True

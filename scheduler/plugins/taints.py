@@ -1,7 +1,7 @@
 """The TaintToleration plugin: rejects nodes with untolerated taints; PreferNoSchedule only lowers the score."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, override
 
 from minik8s.api.tolerations import tolerates
 from minik8s.apimachinery.meta import ReadOnlyObject
@@ -41,6 +41,7 @@ class TaintToleration(Plugin):
     events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_TAINTS | ClusterEvent.OWN_CHANGE
     normalize = staticmethod(proportional_reversed)
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         tolerations = pod.spec.get("tolerations") or ()
 
@@ -52,6 +53,7 @@ class TaintToleration(Plugin):
 
         return check
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         # Only tolerations that are for this effect (or any) count here.
         tolerations = [
@@ -68,6 +70,7 @@ class TaintToleration(Plugin):
 
         return intolerable
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         if event & ClusterEvent.OWN_CHANGE:
             return True

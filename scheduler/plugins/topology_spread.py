@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import repeat
 from operator import add
-from typing import Any, Protocol
+from typing import Any, Protocol, override
 
 import orjson
 
@@ -141,6 +141,7 @@ class PodTopologySpread(Plugin):
 
     # --- filter: hard constraints
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         constraints = self._constraints(pod, "DoNotSchedule")
         if not constraints:
@@ -204,6 +205,7 @@ class PodTopologySpread(Plugin):
 
     # --- score: soft constraints
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         has_explicit_constraints = self._defaults is not None or bool(pod.spec.get("topologySpreadConstraints"))
         constraints = (
@@ -259,6 +261,7 @@ class PodTopologySpread(Plugin):
         return map(scores.__getitem__, domains)
 
     @staticmethod
+    @override
     def normalize(scores: Sequence[float]) -> list[int]:
         """Give the highest score to the node with the fewest matching pods. Ignored nodes score 0."""
         counted = {score for score in set(scores) if score >= 0}
@@ -269,6 +272,7 @@ class PodTopologySpread(Plugin):
         }
         return [normalized.get(score, 0) for score in scores]
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         if event & (ClusterEvent.POD_ADD | ClusterEvent.POD_DELETE | ClusterEvent.POD_LABELS):
             changed = [p for p in (old, new) if p is not None]

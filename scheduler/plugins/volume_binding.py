@@ -5,7 +5,7 @@ Of the others, it prefers those where the claims take the smallest share of the 
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, override
 
 from minik8s.api import volumes
 from minik8s.apimachinery import meta, quantity
@@ -41,6 +41,7 @@ class VolumeBinding(Plugin):
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
 
+    @override
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         if not event & ClusterEvent.CLAIM:
             return True
@@ -48,6 +49,7 @@ class VolumeBinding(Plugin):
 
     # --- pre-filter
 
+    @override
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
         """Reject all nodes if one of the pod's claims is missing, unusable, or unbound with immediate binding."""
         problem = self._problem(pod)
@@ -86,6 +88,7 @@ class VolumeBinding(Plugin):
 
     # --- filter and reserve
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         claims = self._claims(pod)
         if not claims:
@@ -177,6 +180,7 @@ class VolumeBinding(Plugin):
 
     # --- score
 
+    @override
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         claims = self._claims(pod)
         if all(map(volumes.is_bound, claims)):

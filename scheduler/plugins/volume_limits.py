@@ -1,6 +1,7 @@
 """The NodeVolumeLimits plugin: enforces the CSINode volume limit per driver, and ``preventPodSchedulingIfMissing``."""
 
 from collections.abc import Iterator
+from typing import override
 
 from minik8s.api import volumes
 from minik8s.apimachinery import meta
@@ -28,6 +29,7 @@ class NodeVolumeLimits(Plugin):
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         wanted = set(self._volumes(pod))
         if not wanted:

@@ -1,6 +1,7 @@
 """The VolumeRestrictions plugin: keeps a second pod from a ReadWriteOncePod claim, or from an inline disk on a node."""
 
 from collections.abc import Iterable
+from typing import override
 
 from minik8s.api import volumes
 from minik8s.apimachinery.meta import ReadOnlyObject
@@ -33,6 +34,7 @@ class VolumeRestrictions(Plugin):
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         if self._claim_is_in_use(pod, cluster):
             return lambda _: _IN_USE

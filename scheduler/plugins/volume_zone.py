@@ -1,5 +1,7 @@
 """The VolumeZone plugin: restricts a pod to the zones and regions in its volumes' labels."""
 
+from typing import override
+
 from minik8s.api import volumes
 from minik8s.apimachinery import meta
 from minik8s.scheduler.framework.event import ClusterEvent
@@ -26,6 +28,7 @@ class VolumeZone(Plugin):
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
 
+    @override
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         wanted = self._required_topology(pod)
         if not wanted:

@@ -195,7 +195,7 @@ def function_signature(function: ast.FunctionDef | ast.AsyncFunctionDef) -> str:
         return f"{function.name}: {result}"
     keyword = "async def" if isinstance(function, ast.AsyncFunctionDef) else "def"
     signature = call(f"{keyword} {function.name}", parameters(function), f" -> {result}")
-    return "".join(f"@{decorator}\n" for decorator in decorators) + signature
+    return "".join(f"@{decorator}\n" for decorator in decorators if decorator != "override") + signature
 
 
 def class_signature(node: ast.ClassDef, shows_constructor: bool) -> str:

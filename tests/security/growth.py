@@ -17,7 +17,7 @@ from minik8s.apimachinery.schema import Schema
 
 _REPOSITORY = str(Path(__file__).parents[2]) + "/"
 _TESTS = _REPOSITORY + "tests/"
-Line = tuple[str, int]
+type Line = tuple[str, int]
 
 #: String comparisons by calling line, in the current measurement. Global, because a string cannot refer to it.
 _comparisons: Counter[Line] = Counter()

@@ -4,6 +4,8 @@ Policies read parameters with the API server's privileges, so a policy could oth
 Upstream: ``pkg/registry/admissionregistration/*/authz.go``.
 """
 
+from typing import override
+
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import by_kind
@@ -23,6 +25,7 @@ class ParamAuthorization(Plugin):
     def __init__(self, context: Context) -> None:
         self._context = context
 
+    @override
     async def validate(self, attributes: Attributes) -> None:
         resource = attributes.resource
         obj = attributes.obj

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping
 from types import NoneType
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery.apply.element import ElementError
 from minik8s.apimachinery.apply.merge import merge
@@ -142,5 +142,6 @@ class MutatingPolicy(Policy):
         super().__init__(policy)
         self.wants_reinvocation = policy["spec"].get("reinvocationPolicy") == "IfNeeded"
 
+    @override
     def compile(self, spec: Object, scope: Scope) -> None:
         self.mutations = [Mutation(mutation, scope) for mutation in spec["mutations"]]

@@ -16,7 +16,7 @@ from minik8s.apiserver.admission.webhooks.review import kind_of
 from minik8s.apiserver.endpoint import copy_of
 from minik8s.util.formats import jsonvalue
 
-MutatingInvocation = Invocation[MutatingPolicy]
+type MutatingInvocation = Invocation[MutatingPolicy]
 
 
 async def dispatch(policies: PolicySource[MutatingPolicy], attributes: Attributes) -> None:

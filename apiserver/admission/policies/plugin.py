@@ -3,7 +3,7 @@ exist.
 """
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -52,11 +52,13 @@ class MutatingPolicies(_Policies):
     handles = frozenset({"CREATE", "UPDATE", "CONNECT"})
     sort = "mutating"
 
+    @override
     def _policy_class(self) -> Any:
         from minik8s.apiserver.admission.policies.mutating import MutatingPolicy  # noqa: PLC0415
 
         return MutatingPolicy
 
+    @override
     async def admit(self, attributes: Attributes) -> None:
         policies = await self._source_for(attributes)
         if policies is not None:
@@ -69,11 +71,13 @@ class ValidatingPolicies(_Policies):
     handles = frozenset({"CREATE", "UPDATE", "DELETE", "CONNECT"})
     sort = "validating"
 
+    @override
     def _policy_class(self) -> Any:
         from minik8s.apiserver.admission.policies.validating import ValidatingPolicy  # noqa: PLC0415
 
         return ValidatingPolicy
 
+    @override
     async def validate(self, attributes: Attributes) -> None:
         policies = await self._source_for(attributes)
         if policies is not None:

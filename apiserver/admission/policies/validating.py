@@ -1,7 +1,7 @@
 """A compiled ValidatingAdmissionPolicy and its evaluation. Upstream: ``policy/validating/validator.go``."""
 
 from collections.abc import Mapping
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, override
 
 from minik8s.apimachinery.cel import Budget, EvaluationError, OutOfBudget
 from minik8s.apimachinery.cel.types import BOOL, NULL, STRING
@@ -60,6 +60,7 @@ class Validation:
 
 
 class ValidatingPolicy(Policy):
+    @override
     def compile(self, spec: Object, scope: Scope) -> None:
         self._validations = [Validation(validation, scope) for validation in spec.get("validations") or ()]
         self._annotations = [

@@ -1,6 +1,6 @@
 """The MutatingAdmissionWebhook and ValidatingAdmissionWebhook plugins, which are idle until a webhook exists."""
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, override
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -48,6 +48,7 @@ class MutatingWebhooks(_Webhooks):
     plural = "mutatingwebhookconfigurations"
     step = "admit"
 
+    @override
     async def admit(self, attributes: Attributes) -> None:
         dispatcher = await self._dispatcher_for(attributes)
         if dispatcher is not None:
@@ -58,6 +59,7 @@ class ValidatingWebhooks(_Webhooks):
     plural = "validatingwebhookconfigurations"
     step = "validating"
 
+    @override
     async def validate(self, attributes: Attributes) -> None:
         dispatcher = await self._dispatcher_for(attributes)
         if dispatcher is not None:

@@ -14,7 +14,7 @@ import logging
 from collections import deque
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
-from typing import Any
+from typing import Any, override
 
 import orjson
 
@@ -28,8 +28,8 @@ from minik8s.apiserver.storage import Codec, KeyValue, Page, RevisionConflict
 from minik8s.apiserver.storage.interface import EndpointStore
 
 log = logging.getLogger(__name__)
-Convert = Callable[[list[Object], str], Awaitable[list[Object]]]
-Read = Callable[[Object], Object]
+type Convert = Callable[[list[Object], str], Awaitable[list[Object]]]
+type Read = Callable[[Object], Object]
 #: The most changes that wait for a reader. After that, the next reader converts all objects again.
 _MAX_UNREAD = 1000
 
@@ -41,17 +41,20 @@ class RawCodec(Codec):
 
     __slots__ = ()
 
+    @override
     def encode(self, obj: Object) -> bytes:
         metadata = {k: v for k, v in obj["metadata"].items() if k != "resourceVersion"}
         rest = {k: v for k, v in obj.items() if k not in ("kind", "apiVersion", "metadata")}
         return orjson.dumps({"kind": self.kind, "apiVersion": obj["apiVersion"], "metadata": metadata, **rest})
 
+    @override
     def body(self, value: bytes, revision: int) -> bytes:
         obj = load(value)
         del obj["kind"]
         metadata = {"resourceVersion": str(revision), **obj.pop("metadata")}
         return orjson.dumps({"metadata": metadata, **obj})[1:]
 
+    @override
     def decode_body(self, body: bytes) -> Object:
         return {"kind": self.kind, **orjson.loads(b"{" + body)}
 
@@ -62,6 +65,7 @@ class _Target(ResourceCache):
     loaded = False
     on_watch: Callable[[], None]
 
+    @override
     def watch(self, *args: Any, **kwargs: Any) -> Watcher:
         if not self.loaded:
             raise StatusError(410, "Expired", "too old resource version: nothing has been converted yet")
@@ -88,6 +92,7 @@ class _ConvertedBackfill(Backfill):
         self._lock = lock
         self._convert = convert
 
+    @override
     async def extend(self, cache: ResourceCache, since: int) -> None:
         await self._stored.extend(self._source, since)
         async with self._lock:
@@ -132,6 +137,7 @@ class ConvertedCacher(Cacher):
         self._converted_until = 0
         self.backfill = _ConvertedBackfill(cacher.backfill, source, self._lock, self._to_target_version)
 
+    @override
     def cache(self, resource: Resource) -> ResourceCache:
         return self.target
 
@@ -139,7 +145,8 @@ class ConvertedCacher(Cacher):
         """Return whether some cached object is stored in another version."""
         return bool(self._converted_keys)
 
-    @property
+    @property  # type: ignore[explicit-override]  # mypy misses it beside a setter
+    @override
     def revision(self) -> int:
         is_behind = self._stale or self._changes
         return self._converted_until if is_behind else self._cacher.revision
@@ -148,11 +155,13 @@ class ConvertedCacher(Cacher):
     def revision(self, value: int) -> None:
         raise AttributeError("follows another cache")
 
+    @override
     async def consistent(self) -> int:
         await self._cacher.consistent()
         await self._catch_up()
         return self.revision
 
+    @override
     async def wait_for(self, revision: int) -> None:
         await self._cacher.wait_for(revision)
         await self._catch_up()
@@ -219,6 +228,7 @@ class ConvertedCacher(Cacher):
                     raise
             self.is_incomplete = False
 
+    @override
     async def _load(self) -> None:
         """Convert all objects. The target stays stale if this fails or is cancelled, or if the source is reset."""
         entries = self._source.entries()

@@ -17,7 +17,7 @@ from minik8s.apiserver.extensions.version import Version
 from minik8s.apiserver.timeslice import sliced
 
 #: Calls a CRD's conversion webhook for objects and an API version. Raises StatusError.
-_Webhook = Callable[[list[Object], str], Awaitable[list[Object]]]
+type _Webhook = Callable[[list[Object], str], Awaitable[list[Object]]]
 _TYPE_META = {"apiVersion", "kind"}
 
 

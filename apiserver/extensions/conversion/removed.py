@@ -9,6 +9,8 @@ none, so the objects that those releases served without their version are still 
 the removal and is part of the CRD's value, so the answer is the same after a restore, a repair or any other rewrite.
 """
 
+from typing import override
+
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.cacher import ResourceCache
 from minik8s.apiserver.cacher.interface import CacherWrapper, EndpointCacher
@@ -32,14 +34,17 @@ class CheckedCacher(CacherWrapper):
         self._seen = codec.in_removed_versions
 
     @property
+    @override
     def is_incomplete(self) -> bool:
         return bool(self._seen) and self._removed_version() is not None
 
+    @override
     async def consistent(self) -> int:
         revision = await self._cacher.consistent()
         self._check()
         return revision
 
+    @override
     async def wait_for(self, revision: int) -> None:
         await self._cacher.wait_for(revision)
         self._check()

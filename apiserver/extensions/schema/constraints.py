@@ -3,8 +3,6 @@
 A violation is a ``Problem``, which has no field path yet. Upstream: ``ValueValidation``.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import sys

@@ -23,7 +23,7 @@ from minik8s.apiserver.handlers.subresources import (
 from minik8s.apiserver.request import Request
 
 #: Returns the response, or None if the handler has taken over the connection.
-Handler = Callable[[Request, Endpoint, Context], Awaitable[Any]]
+type Handler = Callable[[Request, Endpoint, Context], Awaitable[Any]]
 
 #: The empty verb stands for OPTIONS and any other method without a verb.
 _ANY = ("get", "create", "update", "patch", "delete", "")

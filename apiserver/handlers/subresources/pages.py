@@ -15,7 +15,7 @@ from minik8s.net.httpstream import HttpError, StreamedResponse
 _CHUNK_SIZE = 64 * 1024
 #: zlib's ``wbits`` for each HTTP content encoding.
 _WBITS = {"gzip": 31, "deflate": -15}
-Page = tuple[AsyncIterator[bytes], int | None]
+type Page = tuple[AsyncIterator[bytes], int | None]
 
 
 async def changed(answer: StreamedResponse, links: Links) -> Page:

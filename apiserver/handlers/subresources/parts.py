@@ -13,9 +13,9 @@ from minik8s.apiserver.registry.core.pod import PodStrategy
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 
-Handler = Callable[[Request, Endpoint, Context], Awaitable[Any]]
+type Handler = Callable[[Request, Endpoint, Context], Awaitable[Any]]
 #: A strategy's method, which takes the new and the old object of its own kind.
-_PrepareKind = Callable[[Any, Any], None]
+type _PrepareKind = Callable[[Any, Any], None]
 
 
 def approval(endpoint: Endpoint) -> _PrepareKind:

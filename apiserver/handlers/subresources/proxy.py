@@ -10,6 +10,7 @@ import posixpath
 import socket
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from typing import override
 from urllib.parse import quote, unquote
 
 from minik8s.apimachinery import errors
@@ -359,5 +360,6 @@ class ProxiedResponse(Stream):
         allow_status(answer.status)
         super().__init__(body, answer.status, headers=encoded)
 
+    @override
     def head(self, request: Request) -> list[tuple[bytes, bytes]]:
         return list(self.headers)

@@ -39,7 +39,7 @@ from minik8s.apiserver.timeslice import sliced
 _SCALE = ("autoscaling", "v1", "Scale")
 _RESOURCE = Resource(*_SCALE, "scales", "scale", namespaced=True)
 #: Computes the new Scale, with its ``managedFields``, from the current one.
-ChangeScale = Callable[[Object], Object]
+type ChangeScale = Callable[[Object], Object]
 
 
 class _ScaleStrategy(Strategy):

@@ -2,7 +2,7 @@
 PodTemplates.
 """
 
-from typing import Any, Final
+from typing import Any, Final, override
 
 from minik8s.api.poddefaults import default_template
 from minik8s.api.validation.objectmeta import NON_NEGATIVE
@@ -72,18 +72,21 @@ class Workload(Strategy[ObjectT]):
             value = value.get(name) or {}
         return value
 
+    @override
     def keep_stored_defaults(self, new: ObjectT, old: ObjectT) -> None:
         keep_stored_pod_defaults(self.template(new).get("spec") or {}, self.template(old).get("spec") or {})
 
     def _uncontrolled_errors(self, obj: ObjectT) -> list[FieldError]:
         return validate_unless_controlled(obj, self.template(obj), self.template_path)
 
+    @override
     def prepare_for_update(self, new: ObjectT, old: ObjectT) -> None:
         super().prepare_for_update(new, old)
         # Deployments also count a change of annotations: rollback information used to live there.
         if self.counts_annotations and new["metadata"].get("annotations") != old["metadata"].get("annotations"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
+    @override
     def warnings(self, obj: ObjectT, old: ObjectT | None = None) -> list[str]:
         if old is not None and old["metadata"].get("generation") == obj["metadata"].get("generation"):
             return []
@@ -120,6 +123,7 @@ class DeploymentStrategy(Workload[v1.Deployment]):
         SELECTOR,
     )
 
+    @override
     def default(self, obj: v1.Deployment) -> None:
         if (text := meta.annotations(obj).get(ROLLBACK_TO)) is not None:
             revision = parse_int64(text)
@@ -137,14 +141,17 @@ class DeploymentStrategy(Workload[v1.Deployment]):
         spec.setdefault("progressDeadlineSeconds", 600)
         default_template(spec.setdefault("template", {}))
 
+    @override
     def prepare_for_create(self, obj: v1.Deployment) -> None:
         check_rollback_is_number(obj)
         super().prepare_for_create(obj)
 
+    @override
     def prepare_for_update(self, new: v1.Deployment, old: v1.Deployment) -> None:
         check_rollback_is_number(new, meta.annotations(old).get(ROLLBACK_TO))
         super().prepare_for_update(new, old)
 
+    @override
     def prepare_for_status_update(self, new: v1.Deployment, old: v1.Deployment) -> None:
         stored = meta.annotations(old).get(ROLLBACK_TO)
         check_rollback_is_number(new, stored)
@@ -155,6 +162,7 @@ class DeploymentStrategy(Workload[v1.Deployment]):
         else:
             new["metadata"].pop("labels", None)
 
+    @override
     def rules(self, obj: v1.Deployment) -> list[FieldError]:
         spec = obj["spec"]
         errors = validate_non_negative(spec, "spec", "replicas")
@@ -172,9 +180,11 @@ class DeploymentStrategy(Workload[v1.Deployment]):
             errors.append(invalid_value("spec.progressDeadlineSeconds", deadline, detail))
         return errors
 
+    @override
     def update_rules(self, new: v1.Deployment, old: v1.Deployment) -> list[FieldError]:
         return validate_selector_unchanged(new, old)
 
+    @override
     def status_rules(self, new: v1.Deployment, old: v1.Deployment) -> list[FieldError]:
         status = new.get("status") or {}
         fields: Final = ("observedGeneration", "replicas", "updatedReplicas", "readyReplicas", "availableReplicas")
@@ -230,21 +240,26 @@ class ReplicaSetStrategy(Workload[v1.ReplicaSet]):
     selectable = ("status.replicas",)
     field_complaint = None
 
+    @override
     def default(self, obj: v1.ReplicaSet) -> None:
         _default_replicated(obj.setdefault("spec", {}))
 
+    @override
     def rules(self, obj: v1.ReplicaSet) -> list[FieldError]:
         spec = obj["spec"]
         errors = validate_non_negative(spec, "spec", "replicas", "minReadySeconds")
         errors += validate_selector(spec, "spec", what="deployment")
         return errors + validate_workload_template(spec, "spec", "ReplicaSet") + self._uncontrolled_errors(obj)
 
+    @override
     def update_rules(self, new: v1.ReplicaSet, old: v1.ReplicaSet) -> list[FieldError]:
         return validate_selector_unchanged(new, old)
 
+    @override
     def status_rules(self, new: v1.ReplicaSet, old: v1.ReplicaSet) -> list[FieldError]:
         return _validate_replica_counts(new.get("status") or {})
 
+    @override
     def selectable_fields(self, obj: v1.ReplicaSet) -> dict[str, str]:
         return super().selectable_fields(obj) | _replica_fields(obj)
 
@@ -261,6 +276,7 @@ class ReplicationControllerStrategy(Workload[v1.ReplicationController]):
     selectable = ("status.replicas",)
     columns = (*_REPLICA_COLUMNS[:-1], SELECTOR._replace(cell=at("spec.selector", None, labels_cell)))
 
+    @override
     def default(self, obj: v1.ReplicationController) -> None:
         _default_replicated(obj.setdefault("spec", {}))
         labels = ((obj["spec"].get("template") or {}).get("metadata") or {}).get("labels")
@@ -268,6 +284,7 @@ class ReplicationControllerStrategy(Workload[v1.ReplicationController]):
             obj["spec"].setdefault("selector", dict(labels))
             obj["metadata"].setdefault("labels", dict(labels))
 
+    @override
     def rules(self, obj: v1.ReplicationController) -> list[FieldError]:
         spec = obj["spec"]
         errors = validate_non_negative(spec, "spec", "minReadySeconds", "replicas")
@@ -283,9 +300,11 @@ class ReplicationControllerStrategy(Workload[v1.ReplicationController]):
         errors += validate_template(template, "spec.template") + self._uncontrolled_errors(obj)
         return errors + validate_long_running(template, "spec.template.spec", "ReplicationController")
 
+    @override
     def status_rules(self, new: v1.ReplicationController, old: v1.ReplicationController) -> list[FieldError]:
         return _validate_replica_counts(new.get("status") or {})
 
+    @override
     def selectable_fields(self, obj: v1.ReplicationController) -> dict[str, str]:
         return super().selectable_fields(obj) | _replica_fields(obj)
 
@@ -305,10 +324,12 @@ _STATEFUL_IMMUTABLE = (
 class StatefulSetStrategy(Workload[v1.StatefulSet]):
     columns = (NAME, Column("Ready", _ready_cell, description="Ready and desired replicas."), AGE, CONTAINERS, IMAGES)
 
+    @override
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         """Require a DNS label, because the pods' host names derive from the StatefulSet's name."""
         return names.dns1123_label(names.mask_trailing_dash(name) if prefix else name)
 
+    @override
     def validate(self, obj: v1.StatefulSet) -> list[FieldError]:
         # Checked only on creation: existing objects may have any service name.
         service = obj["spec"].get("serviceName", "")
@@ -318,6 +339,7 @@ class StatefulSetStrategy(Workload[v1.StatefulSet]):
             errors += validate_claim_spec(claim["spec"], f"spec.volumeClaimTemplates[{i}].spec")
         return errors + _validate_stateful_set_pod(obj["spec"])
 
+    @override
     def default(self, obj: v1.StatefulSet) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("podManagementPolicy"):
@@ -343,6 +365,7 @@ class StatefulSetStrategy(Workload[v1.StatefulSet]):
             claim.setdefault("status", {}).setdefault("phase", "Pending")
         default_template(spec.setdefault("template", {}))
 
+    @override
     def rules(self, obj: v1.StatefulSet) -> list[FieldError]:
         spec = obj["spec"]
         errors: list[FieldError] = []
@@ -361,6 +384,7 @@ class StatefulSetStrategy(Workload[v1.StatefulSet]):
         errors += validate_selector(spec, "spec", what="statefulset") + self._uncontrolled_errors(obj)
         return errors + validate_workload_template(spec, "spec", "StatefulSet", validate_template_metadata)
 
+    @override
     def update_rules(self, new: v1.StatefulSet, old: v1.StatefulSet) -> list[FieldError]:
         spec: ReadOnlyObject = meta.omit(new["spec"], *_STATEFUL_MUTABLE)
         old_spec: ReadOnlyObject = meta.omit(old["spec"], *_STATEFUL_MUTABLE)
@@ -371,6 +395,7 @@ class StatefulSetStrategy(Workload[v1.StatefulSet]):
             errors.append(forbidden_field("spec", _STATEFUL_IMMUTABLE))
         return errors
 
+    @override
     def warnings(self, obj: v1.StatefulSet, old: v1.StatefulSet | None = None) -> list[str]:
         warnings = super().warnings(obj, old)
         for i, claim in enumerate(obj["spec"].get("volumeClaimTemplates") or ()):
@@ -380,6 +405,7 @@ class StatefulSetStrategy(Workload[v1.StatefulSet]):
             warnings.append(f"spec.revisionHistoryLimit: {effect}")
         return warnings
 
+    @override
     def status_rules(self, new: v1.StatefulSet, old: v1.StatefulSet) -> list[FieldError]:
         status = new.get("status") or {}
         counts: Final = ("readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas")
@@ -469,6 +495,7 @@ class DaemonSetStrategy(Workload[v1.DaemonSet]):
         SELECTOR,
     )
 
+    @override
     def default(self, obj: v1.DaemonSet) -> None:
         if parse_int64(generation := meta.annotations(obj).get(_TEMPLATE_GENERATION, "0")) is None:
             raise UndecodableKindError("DaemonSet", "v1", "DaemonSet", parse_int_error(generation))
@@ -485,21 +512,25 @@ class DaemonSetStrategy(Workload[v1.DaemonSet]):
         spec.setdefault("revisionHistoryLimit", 10)
         default_template(spec.setdefault("template", {}))
 
+    @override
     def prepare_for_create(self, obj: v1.DaemonSet) -> None:
         super().prepare_for_create(obj)
         obj["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = str(_template_generation(obj))
 
+    @override
     def prepare_for_update(self, new: v1.DaemonSet, old: v1.DaemonSet) -> None:
         super().prepare_for_update(new, old)
         old_generation = _template_generation(old)
         changed = self.differs(new["spec"].get("template"), old["spec"].get("template"), "spec.template")
         new["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = str(old_generation + changed)
 
+    @override
     def prepare_for_status_update(self, new: v1.DaemonSet, old: v1.DaemonSet) -> None:
         super().prepare_for_status_update(new, old)
         if generation := meta.annotations(old).get(_TEMPLATE_GENERATION):  # upstream keeps it in the spec
             new["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = generation
 
+    @override
     def rules(self, obj: v1.DaemonSet) -> list[FieldError]:
         spec = obj["spec"]
         # A missing selector is reported only as a mismatch with the template's labels.
@@ -509,9 +540,11 @@ class DaemonSetStrategy(Workload[v1.DaemonSet]):
         errors += _validate_daemon_set_strategy(spec["updateStrategy"])
         return errors + validate_non_negative(spec, "spec", "revisionHistoryLimit")
 
+    @override
     def update_rules(self, new: v1.DaemonSet, old: v1.DaemonSet) -> list[FieldError]:
         return validate_selector_unchanged(new, old)
 
+    @override
     def status_rules(self, new: v1.DaemonSet, old: v1.DaemonSet) -> list[FieldError]:
         return validate_non_negative(new.get("status") or {}, "status", *_DAEMON_COUNTS) + validate_collision_count(
             new, old
@@ -550,6 +583,7 @@ class ControllerRevisionStrategy(Strategy[v1.ControllerRevision]):
         AGE,
     )
 
+    @override
     def rules(self, obj: v1.ControllerRevision) -> list[FieldError]:
         errors = [] if obj.get("data") is not None else [required("data", "data is mandatory")]
         if not errors and not isinstance(obj["data"], dict):
@@ -558,6 +592,7 @@ class ControllerRevisionStrategy(Strategy[v1.ControllerRevision]):
             errors.append(invalid_value("revision", obj["revision"], NON_NEGATIVE))
         return errors
 
+    @override
     def update_rules(self, new: v1.ControllerRevision, old: v1.ControllerRevision) -> list[FieldError]:
         return unchanged(new, old, "", "data")
 
@@ -571,21 +606,26 @@ class PodTemplateStrategy(Strategy[v1.PodTemplate]):
         Column("Pod Labels", at("template.metadata.labels", None, labels_cell), description="The template's labels."),
     )
 
+    @override
     def default(self, obj: v1.PodTemplate) -> None:
         default_template(obj.setdefault("template", {}))
 
+    @override
     def keep_stored_defaults(self, new: v1.PodTemplate, old: v1.PodTemplate) -> None:
         if spec := (new.get("template") or {}).get("spec"):
             keep_stored_pod_defaults(spec, old["template"]["spec"])
 
+    @override
     def prepare_for_update(self, new: v1.PodTemplate, old: v1.PodTemplate) -> None:
         if self.differs(new.get("template"), old.get("template"), "template"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
+    @override
     def rules(self, obj: v1.PodTemplate) -> list[FieldError]:
         errors = validate_template(obj["template"], "template")
         return errors + validate_unless_controlled(obj, obj["template"], "template")
 
+    @override
     def warnings(self, obj: v1.PodTemplate, old: v1.PodTemplate | None = None) -> list[str]:
         is_unchanged = old is not None and old["metadata"].get("generation") == obj["metadata"].get("generation")
         return [] if is_unchanged else _template_warnings(obj["template"], "template")

@@ -1,7 +1,7 @@
 """The strategy of HorizontalPodAutoscalers, which are stored as autoscaling/v2 and also served as v1."""
 
 from math import inf
-from typing import Any, cast
+from typing import Any, cast, override
 
 import orjson
 
@@ -58,6 +58,7 @@ class AutoscalerStrategy(Strategy[v1.HorizontalPodAutoscaler]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.HorizontalPodAutoscaler) -> None:
         spec = obj.setdefault("spec", {})
         spec.setdefault("minReplicas", 1)
@@ -69,6 +70,7 @@ class AutoscalerStrategy(Strategy[v1.HorizontalPodAutoscaler]):
         if "behavior" in spec:
             _default_behavior(spec["behavior"])
 
+    @override
     def keep_stored_defaults(self, new: v1.HorizontalPodAutoscaler, old: v1.HorizontalPodAutoscaler) -> None:
         old_behavior = old["spec"].get("behavior") or {}
         behavior = (new.get("spec") or {}).get("behavior") or {}
@@ -78,9 +80,11 @@ class AutoscalerStrategy(Strategy[v1.HorizontalPodAutoscaler]):
             if rules.get("policies") == [] and had_defaults:  # stored by <= 0.6.0
                 del rules["policies"]
 
+    @override
     def empty_status(self) -> v1.HorizontalPodAutoscalerStatus:
         return {"desiredReplicas": 0, "currentMetrics": []}  # that of the storage version, whichever is served
 
+    @override
     def rules(self, obj: v1.HorizontalPodAutoscaler) -> list[FieldError]:
         spec = obj["spec"]
         minimum = spec.get("minReplicas", 1)
@@ -106,18 +110,22 @@ class AutoscalerStrategy(Strategy[v1.HorizontalPodAutoscaler]):
                 errors += _SCALING_RULES(rules, f"spec.behavior.{direction}")
         return errors
 
+    @override
     def validate(self, obj: v1.HorizontalPodAutoscaler) -> list[FieldError]:
         return super().validate(obj) + _validate_target_group(obj["spec"].get("scaleTargetRef") or {})
 
+    @override
     def update_rules(self, new: v1.HorizontalPodAutoscaler, old: v1.HorizontalPodAutoscaler) -> list[FieldError]:
         target = new["spec"].get("scaleTargetRef") or {}
         old_target = old["spec"].get("scaleTargetRef") or {}
         is_same = all(target.get(field) == old_target.get(field) for field in ("apiVersion", "kind"))
         return [] if is_same else _validate_target_group(target)
 
+    @override
     def status_rules(self, new: v1.HorizontalPodAutoscaler, old: v1.HorizontalPodAutoscaler) -> list[FieldError]:
         return validate_non_negative(new.get("status") or {}, "status", "currentReplicas", "desiredReplicas")
 
+    @override
     def cells(self, obj: v1.HorizontalPodAutoscaler, now: float) -> list[Any]:
         hpa = to_v2(obj)
         spec = hpa.get("spec") or {}

@@ -1,7 +1,7 @@
 """The strategies of Jobs and CronJobs. Upstream: ``pkg/registry/batch``."""
 
 import re
-from typing import Final
+from typing import Final, override
 
 from minik8s.api.poddefaults import default_template
 from minik8s.api.validation import objectmeta
@@ -63,6 +63,7 @@ class JobStrategy(Workload[v1.Job]):
         SELECTOR,
     )
 
+    @override
     def default(self, obj: v1.Job) -> None:
         spec = obj.setdefault("spec", {})
         if "completions" not in spec and "parallelism" not in spec:
@@ -75,14 +76,17 @@ class JobStrategy(Workload[v1.Job]):
         if labels and not obj["metadata"].get("labels"):
             obj["metadata"]["labels"] = labels  # shared, so that a new Job gets the generated labels too
 
+    @override
     def prepare_for_create(self, obj: v1.Job) -> None:
         super().prepare_for_create(obj)
         if not obj["spec"].get("manualSelector"):
             _generate_selector(obj)
 
+    @override
     def warnings(self, obj: v1.Job, old: v1.Job | None = None) -> list[str]:
         return super().warnings(obj, old) + (job_spec_warnings(obj["spec"], "spec") if old is None else [])
 
+    @override
     def rules(self, obj: v1.Job) -> list[FieldError]:
         spec = obj["spec"]
         selector = spec.get("selector")
@@ -108,6 +112,7 @@ class JobStrategy(Workload[v1.Job]):
                 errors.append(invalid_value("metadata.name", name, detail))
         return errors
 
+    @override
     def update_rules(self, new: v1.Job, old: v1.Job) -> list[FieldError]:
         spec = new["spec"]
         old_spec = old["spec"]
@@ -125,9 +130,11 @@ class JobStrategy(Workload[v1.Job]):
         )  # fmt: skip
         return errors + self.immutable(new, old, *fields)
 
+    @override
     def status_rules(self, new: v1.Job, old: v1.Job) -> list[FieldError]:
         return validate_job_status(new, old)
 
+    @override
     def selectable_fields(self, obj: v1.Job) -> dict[str, str]:
         succeeded = (obj.get("status") or {}).get("succeeded", 0)
         return {**super().selectable_fields(obj), "status.successful": str(succeeded)}
@@ -286,6 +293,7 @@ class CronJobStrategy(Workload[v1.CronJob]):
         SELECTOR._replace(cell=at("spec.jobTemplate.spec.selector", None, selector_cell)),
     )
 
+    @override
     def validate(self, obj: v1.CronJob) -> list[FieldError]:
         """Validate a new CronJob, whose name must leave room for the eleven characters appended to name each Job."""
         name = obj["metadata"].get("name", "")
@@ -294,6 +302,7 @@ class CronJobStrategy(Workload[v1.CronJob]):
             errors.append(invalid_value("metadata.name", name, names.max_length(_MAX_CRONJOB_NAME)))
         return errors
 
+    @override
     def validate_update(self, new: v1.CronJob, old: v1.CronJob) -> list[FieldError]:
         errors = objectmeta.validate_update(new["metadata"], old["metadata"])
         return (
@@ -303,6 +312,7 @@ class CronJobStrategy(Workload[v1.CronJob]):
             + self._validate_spec(new)
         )
 
+    @override
     def default(self, obj: v1.CronJob) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("concurrencyPolicy"):
@@ -312,6 +322,7 @@ class CronJobStrategy(Workload[v1.CronJob]):
         spec.setdefault("failedJobsHistoryLimit", 1)
         _default_nested(spec.setdefault("jobTemplate", {}).setdefault("spec", {}))
 
+    @override
     def rules(self, obj: v1.CronJob) -> list[FieldError]:
         return _validate_schedule(obj["spec"], None) + self._validate_spec(obj)
 

@@ -1,5 +1,7 @@
 """The strategy of CertificateSigningRequests. Upstream: ``pkg/registry/certificates``."""
 
+from typing import override
+
 from minik8s.api.validation.certificate_rules import (
     keep_decisions,
     stamp_conditions,
@@ -49,14 +51,17 @@ class CertificateRequestStrategy(Strategy[v1.CertificateSigningRequest]):
         Column("Condition", _condition, description="Whether the request is approved, denied or issued."),
     )
 
+    @override
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         """Accept any name."""
         return []
 
+    @override
     def prepare_for_update(self, new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest) -> None:
         super().prepare_for_update(new, old)
         new["spec"] = old.get("spec") or {}
 
+    @override
     def prepare_for_status_update(self, new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest) -> None:
         super().prepare_for_status_update(new, old)
         keep_decisions(new, old)
@@ -80,12 +85,15 @@ class CertificateRequestStrategy(Strategy[v1.CertificateSigningRequest]):
             new["status"].pop("conditions", None)
         stamp_conditions(new, old)
 
+    @override
     def rules(self, obj: v1.CertificateSigningRequest) -> list[FieldError]:
         return validate_request(obj) + validate_signer_domain(obj.get("spec") or {})
 
+    @override
     def validate_update(self, new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest) -> list[FieldError]:
         return self._update_problems(new, old)
 
+    @override
     def validate_status_update(
         self, new: v1.CertificateSigningRequest, old: v1.CertificateSigningRequest
     ) -> list[FieldError]:
@@ -102,6 +110,7 @@ class CertificateRequestStrategy(Strategy[v1.CertificateSigningRequest]):
         errors = validate_request_update(new, old, decides=decides, signs=signs)
         return errors + validate_metadata_update(new["metadata"], old["metadata"])
 
+    @override
     def selectable_fields(self, obj: v1.CertificateSigningRequest) -> dict[str, str]:
         signer = (obj.get("spec") or {}).get("signerName", "")
         return {**super().selectable_fields(obj), "spec.signerName": signer}

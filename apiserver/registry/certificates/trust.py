@@ -1,5 +1,7 @@
 """The strategies of ClusterTrustBundles and PodCertificateRequests."""
 
+from typing import override
+
 from minik8s.api.validation import objectmeta
 from minik8s.api.validation.certificate_rules import (
     bundle_name_problems,
@@ -34,23 +36,28 @@ class TrustBundleStrategy(Strategy[v1.ClusterTrustBundle]):
         ),
     )
 
+    @override
     def selectable_fields(self, obj: v1.ClusterTrustBundle) -> dict[str, str]:
         return super().selectable_fields(obj) | {"spec.signerName": _signer(obj)}
 
+    @override
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         """Accept any name here; ``rules`` checks that it starts with the signer's name."""
         return []
 
+    @override
     def rules(self, obj: v1.ClusterTrustBundle) -> list[FieldError]:
         name = obj["metadata"].get("name", "")
         signer = _signer(obj)
         errors = [invalid_value("metadata.name", name, p) for p in bundle_name_problems(name, signer)] if name else []
         return errors + (validate_signer_name(signer, "spec.signerName") if signer else [])
 
+    @override
     def validate(self, obj: v1.ClusterTrustBundle) -> list[FieldError]:
         errors = super().validate(obj) + validate_signer_domain(obj["spec"])
         return errors + validate_bundle(obj["spec"].get("trustBundle", ""), "spec.trustBundle")
 
+    @override
     def update_rules(self, new: v1.ClusterTrustBundle, old: v1.ClusterTrustBundle) -> list[FieldError]:
         spec = new["spec"]
         old_spec = old["spec"]
@@ -83,24 +90,30 @@ class PodCertificateRequestStrategy(Strategy[v1.PodCertificateRequest]):
         ),
     )
 
+    @override
     def selectable_fields(self, obj: v1.PodCertificateRequest) -> dict[str, str]:
         spec = obj.get("spec") or {}
         spec_fields = {f"spec.{field}": spec.get(field, "") for field in ("signerName", "podName", "nodeName")}
         return super().selectable_fields(obj) | spec_fields
 
+    @override
     def default(self, obj: v1.PodCertificateRequest) -> None:
         obj.setdefault("spec", {}).setdefault("maxExpirationSeconds", _DAY)
 
+    @override
     def prepare_for_status_update(self, new: v1.PodCertificateRequest, old: v1.PodCertificateRequest) -> None:
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
         stamp_transition_times(new, old)
 
+    @override
     def rules(self, obj: v1.PodCertificateRequest) -> list[FieldError]:
         return validate_pod_request(obj["spec"]) + validate_signer_domain(obj["spec"])
 
+    @override
     def validate_update(self, new: v1.PodCertificateRequest, old: v1.PodCertificateRequest) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.immutable(new, old, "spec")
 
+    @override
     def status_rules(self, new: v1.PodCertificateRequest, old: v1.PodCertificateRequest) -> list[FieldError]:
         return validate_pod_request_status(new, old)

@@ -1,7 +1,7 @@
 """The strategy of Events, and their conversion between core/v1 (the storage version) and events.k8s.io/v1."""
 
 from dataclasses import replace
-from typing import Any, Final, cast
+from typing import Any, Final, cast, override
 
 from minik8s.apimachinery import duration, names, v1
 from minik8s.apimachinery.equality import semantic_equal
@@ -58,10 +58,12 @@ class EventStrategy(Strategy[_AnyEvent]):
         super().__init__(resource)
         self.selectable = tuple(_CORE_FIELD_LABELS) if resource.group else _FIELDS
 
+    @override
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         # In core/v1, upstream applies only the generic name rules.
         return super().validate_name(name, prefix) if self.resource.group else []
 
+    @override
     def rules(self, obj: _AnyEvent) -> list[FieldError]:
         event = to_core(obj)
         involved = event.get("involvedObject") or {}
@@ -79,22 +81,27 @@ class EventStrategy(Strategy[_AnyEvent]):
             errors += _validate_reporter(event, "reportingController" if self.resource.group else "reportingComponent")
         return errors
 
+    @override
     def validate(self, obj: _AnyEvent) -> list[FieldError]:
         errors = super().validate(obj)
         return errors + _validate_strict_create(to_core(obj)) if self.resource.group else errors
 
+    @override
     def update_rules(self, new: _AnyEvent, old: _AnyEvent) -> list[FieldError]:
         return _validate_strict_update(to_core(new), to_core(old)) if self.resource.group else []
 
+    @override
     def _raise_if_invalid(self, obj: _AnyEvent, field_errors: list[FieldError]) -> None:
         if field_errors:  # upstream names the core kind in either API group
             raise invalid(replace(self.resource, group=""), obj["metadata"].get("name") or "", field_errors)
 
+    @override
     def check_field_label(self, label: str) -> str:
         """Translate a field selector label, which events.k8s.io/v1 names differently, to its core/v1 name."""
         label_name = super().check_field_label(label)
         return _CORE_FIELD_LABELS.get(label_name, label_name) if self.resource.group else label_name
 
+    @override
     def selectable_fields(self, obj: _AnyEvent) -> dict[str, str]:
         event = to_core(obj)
         involved = event.get("involvedObject") or {}
@@ -109,6 +116,7 @@ class EventStrategy(Strategy[_AnyEvent]):
             "type": event.get("type", ""),
         }
 
+    @override
     def cells(self, obj: _AnyEvent, now: float) -> list[Any]:
         event = to_core(obj)
         first = duration.age(event.get("firstTimestamp") or event.get("eventTime"), now)

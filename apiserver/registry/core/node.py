@@ -1,6 +1,7 @@
 """The strategy of Nodes. Upstream: ``pkg/registry/core/node``."""
 
 import re
+from typing import override
 
 from minik8s.api.poddefaults import round_resources
 from minik8s.api.validation.address_rules import validate_cidr, warn_of_cidr
@@ -62,6 +63,7 @@ class NodeStrategy(Strategy[v1.Node]):
         ),
     )
 
+    @override
     def default(self, obj: v1.Node) -> None:
         spec = obj.setdefault("spec", {})
         status = obj.get("status") or {}
@@ -76,24 +78,29 @@ class NodeStrategy(Strategy[v1.Node]):
         if status.get("capacity") and not status.get("allocatable"):
             status["allocatable"] = dict(status["capacity"])
 
+    @override
     def prepare_for_create(self, obj: v1.Node) -> None:
         """Keep the status of a new Node, because a kubelet registers with it."""
         obj.setdefault("status", {})
         _drop_dynamic_config(obj, {"metadata": {}})
 
+    @override
     def prepare_for_update(self, new: v1.Node, old: v1.Node) -> None:
         super().prepare_for_update(new, old)
         _drop_dynamic_config(new, old)
 
+    @override
     def prepare_for_status_update(self, new: v1.Node, old: v1.Node) -> None:
         super().prepare_for_status_update(new, old)
         _drop_dynamic_config(new, old)
 
+    @override
     def rules(self, obj: v1.Node) -> list[FieldError]:
         spec = obj.get("spec") or {}
         errors = validate_node_annotations(meta.annotations(obj), "metadata.annotations") + _validate_taints(spec)
         return errors + _validate_resources(obj) + _validate_features(obj) + _validate_pod_cidrs(spec)
 
+    @override
     def update_rules(self, new: v1.Node, old: v1.Node) -> list[FieldError]:
         spec = new.get("spec") or {}
         old_spec = old.get("spec") or {}
@@ -109,9 +116,11 @@ class NodeStrategy(Strategy[v1.Node]):
             errors.append(forbidden_field("spec.externalID", "may not be updated"))
         return errors + _validate_taints(spec)
 
+    @override
     def status_rules(self, new: v1.Node, old: v1.Node) -> list[FieldError]:
         return self.update_rules(new, old)
 
+    @override
     def warnings(self, obj: v1.Node, old: v1.Node | None = None) -> list[str]:
         spec = obj.get("spec") or {}
         warnings = []
@@ -121,6 +130,7 @@ class NodeStrategy(Strategy[v1.Node]):
             warnings += warn_of_cidr(cidr, f"spec.podCIDRs[{i}]")
         return warnings
 
+    @override
     def selectable_fields(self, obj: v1.Node) -> dict[str, str]:
         unschedulable = "true" if (obj.get("spec") or {}).get("unschedulable") else "false"
         return {**super().selectable_fields(obj), "spec.unschedulable": unschedulable}

@@ -4,7 +4,7 @@ import copy
 import posixpath
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Final, override
 
 from minik8s.api.poddefaults import default_network_volume, round_resources
 from minik8s.api.validation.objectmeta import IMMUTABLE
@@ -107,15 +107,18 @@ class PersistentVolumeClaimStrategy(Strategy[v1.PersistentVolumeClaim]):
         _VOLUME_MODE,
     )
 
+    @override
     def default(self, obj: v1.PersistentVolumeClaim) -> None:
         obj.setdefault("spec", {}).setdefault("volumeMode", "Filesystem")
         obj.setdefault("status", {}).setdefault("phase", "Pending")
 
+    @override
     def prepare_for_create(self, obj: v1.PersistentVolumeClaim) -> None:
         obj["status"] = {"phase": "Pending"}
         _drop_cross_namespace_source(obj["spec"])
         normalize_data_sources(obj["spec"])
 
+    @override
     def prepare_for_update(self, new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim) -> None:
         super().prepare_for_update(new, old)
         spec = new["spec"]
@@ -127,9 +130,11 @@ class PersistentVolumeClaimStrategy(Strategy[v1.PersistentVolumeClaim]):
                 spec.setdefault("dataSourceRef", as_reference(spec["dataSource"]))
             normalize_data_sources(spec)
 
+    @override
     def rules(self, obj: v1.PersistentVolumeClaim) -> list[FieldError]:
         return validate_claim_spec(obj["spec"], "spec")
 
+    @override
     def update_rules(self, new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim) -> list[FieldError]:
         """Validate an update of a PersistentVolumeClaim's spec, which is immutable with these exceptions:
 
@@ -170,9 +175,11 @@ class PersistentVolumeClaimStrategy(Strategy[v1.PersistentVolumeClaim]):
         errors += unchanged(new["spec"], old_spec, "", "volumeMode")
         return errors + _validate_attributes_class_update(new, old)
 
+    @override
     def status_rules(self, new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim) -> list[FieldError]:
         return validate_claim_status(new.get("status") or {})
 
+    @override
     def warnings(self, obj: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim | None = None) -> list[str]:
         return [*_annotation_warnings(obj, _CLASS_ANNOTATION), *claim_warnings(obj["spec"], "spec")]
 
@@ -354,6 +361,7 @@ class PersistentVolumeStrategy(Strategy[v1.PersistentVolume]):
         _VOLUME_MODE,
     )
 
+    @override
     def default(self, obj: v1.PersistentVolume) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("persistentVolumeReclaimPolicy"):
@@ -366,9 +374,11 @@ class PersistentVolumeStrategy(Strategy[v1.PersistentVolume]):
             round_resources(amounts)
         obj.setdefault("status", {}).setdefault("phase", "Pending")
 
+    @override
     def prepare_for_create(self, obj: v1.PersistentVolume) -> None:
         obj["status"] = {"phase": "Pending", "lastPhaseTransitionTime": now_rfc3339()}
 
+    @override
     def prepare_for_status_update(self, new: v1.PersistentVolume, old: v1.PersistentVolume) -> None:
         """Set ``lastPhaseTransitionTime`` when the phase changes, unless the client did."""
         super().prepare_for_status_update(new, old)
@@ -380,6 +390,7 @@ class PersistentVolumeStrategy(Strategy[v1.PersistentVolume]):
         elif field in old_status:
             status.setdefault(field, old_status[field])
 
+    @override
     def warnings(self, obj: v1.PersistentVolume, old: v1.PersistentVolume | None = None) -> list[str]:
         spec = obj["spec"]
         warnings = _annotation_warnings(obj, _CLASS_ANNOTATION, _OPTIONS_ANNOTATION)
@@ -391,6 +402,7 @@ class PersistentVolumeStrategy(Strategy[v1.PersistentVolume]):
         warnings += selector_warnings((spec.get("nodeAffinity") or {}).get("required"), "spec.nodeAffinity.required")
         return [*warnings, *plugin_warnings(spec, "spec")]
 
+    @override
     def rules(self, obj: v1.PersistentVolume) -> list[FieldError]:
         spec = obj["spec"]
         errors = [] if spec.get("accessModes") else [required("spec.accessModes")]
@@ -422,6 +434,7 @@ class PersistentVolumeStrategy(Strategy[v1.PersistentVolume]):
             errors.append(not_supported("spec.volumeMode", spec["volumeMode"], VOLUME_MODES))
         return errors + _validate_attributes_class(spec)
 
+    @override
     def update_rules(self, new: v1.PersistentVolume, old: v1.PersistentVolume) -> list[FieldError]:
         spec = new["spec"]
         old_spec = copy.deepcopy(old["spec"])
@@ -440,6 +453,7 @@ class PersistentVolumeStrategy(Strategy[v1.PersistentVolume]):
             errors.append(forbidden_field("spec.volumeAttributesClassName", detail))
         return errors
 
+    @override
     def check_field_label(self, label: str) -> str:
         return "metadata.name" if label == "name" else super().check_field_label(label)
 

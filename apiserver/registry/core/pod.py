@@ -1,7 +1,7 @@
 """The strategy of Pods, including their row in ``kubectl get pods``. Upstream: ``pkg/registry/core/pod``."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Any, Final, override
 
 from minik8s.api.pod import TERMINAL_PHASES
 from minik8s.api.poddefaults import default_pod, default_pod_level_resources
@@ -74,12 +74,15 @@ class PodStrategy(Strategy[v1.Pod]):
         "status.nominatedNodeName",
     )
 
+    @override
     def default(self, obj: v1.Pod) -> None:
         default_pod(obj)
 
+    @override
     def keep_stored_defaults(self, new: v1.Pod, old: v1.Pod) -> None:
         keep_stored_pod_defaults(new.get("spec") or {}, old["spec"])
 
+    @override
     def prepare_for_create(self, obj: v1.Pod) -> None:
         obj["metadata"]["generation"] = 1
         merge_label_keys(obj)
@@ -98,11 +101,13 @@ class PodStrategy(Strategy[v1.Pod]):
                 }
             ]
 
+    @override
     def prepare_for_update(self, new: v1.Pod, old: v1.Pod) -> None:
         if "resources" in old["spec"]:  # a client that predates the field drops it
             new["spec"].setdefault("resources", old["spec"]["resources"])
         super().prepare_for_update(new, old)
 
+    @override
     def prepare_for_status_update(self, new: v1.Pod, old: v1.Pod) -> None:
         super().prepare_for_status_update(new, old)
         # A status update may not change the deletion timestamp or the owners.
@@ -138,23 +143,29 @@ class PodStrategy(Strategy[v1.Pod]):
         field_errors = objectmeta.validate_update(new["metadata"], old["metadata"]) + validate(new, old)
         self._raise_if_invalid(new, self._without_stored_errors(field_errors, new, old))
 
+    @override
     def validate(self, obj: v1.Pod) -> list[FieldError]:
         return super().validate(obj) + validate_new_pod(obj)
 
+    @override
     def validate_update(self, new: v1.Pod, old: v1.Pod) -> list[FieldError]:
         if new["spec"] == old["spec"] and meta.annotations(new) == meta.annotations(old):
             return objectmeta.validate_update(new["metadata"], old["metadata"])  # the rest could only be stored faults
         return super().validate_update(new, old)
 
+    @override
     def rules(self, obj: v1.Pod) -> list[FieldError]:
         return validate_pod(obj) + validate_unless_controlled(obj, obj, "")
 
+    @override
     def update_rules(self, new: v1.Pod, old: v1.Pod) -> list[FieldError]:
         return validate_pod_update(new, old)
 
+    @override
     def status_rules(self, new: v1.Pod, old: v1.Pod) -> list[FieldError]:
         return validate_pod_status(new, old)
 
+    @override
     def warnings(self, obj: v1.Pod, old: v1.Pod | None = None) -> list[str]:
         """Return warnings for a new pod; updates get none, because most of a pod is immutable."""
         if old:
@@ -162,6 +173,7 @@ class PodStrategy(Strategy[v1.Pod]):
         warnings = name_warnings(obj, "the Pod's hostname") + pod_warnings(obj.get("spec") or {}, "spec")
         return warnings + annotation_warnings(obj, "metadata")
 
+    @override
     def status_warnings(self, obj: v1.Pod) -> list[str]:
         warnings = []
         for field in ("podIPs", "hostIPs"):
@@ -169,9 +181,11 @@ class PodStrategy(Strategy[v1.Pod]):
                 warnings += warn_of_ip(address.get("ip", ""), f"status.{field}[{i}].ip")
         return warnings
 
+    @override
     def preparation_warnings(self, obj: v1.Pod) -> list[str]:
         return apparmor_warnings(obj, "metadata")
 
+    @override
     def grace_period(self, obj: v1.Pod, requested: int | None) -> int | None:
         """Return the deletion grace period: the requested one, else the pod's own; zero if the pod is unscheduled or
         finished.
@@ -183,11 +197,13 @@ class PodStrategy(Strategy[v1.Pod]):
             return 0
         return 1 if period < 0 else period
 
+    @override
     def check_field_label(self, label: str) -> str:
         if label == "spec.host":
             return "spec.nodeName"
         return super().check_field_label(label)
 
+    @override
     def selectable_fields(self, obj: v1.Pod) -> dict[str, str]:
         metadata = obj["metadata"]
         spec = obj.get("spec") or {}
@@ -207,6 +223,7 @@ class PodStrategy(Strategy[v1.Pod]):
             "status.nominatedNodeName": status.get("nominatedNodeName", ""),
         }
 
+    @override
     def cells(self, obj: v1.Pod, now: float) -> list[Any]:
         spec = obj.get("spec") or {}
         status = obj.get("status") or {}
@@ -224,6 +241,7 @@ class PodStrategy(Strategy[v1.Pod]):
             _readiness_gates(obj),
         ]
 
+    @override
     def row_conditions(self, obj: v1.Pod) -> Sequence[v1.Condition]:
         return _COMPLETED_CONDITIONS.get((obj.get("status") or {}).get("phase", ""), ())
 

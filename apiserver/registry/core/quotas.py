@@ -1,6 +1,6 @@
 """The strategies of LimitRanges and ResourceQuotas."""
 
-from typing import Final
+from typing import Final, override
 
 from minik8s.api.poddefaults import round_resources
 from minik8s.api.validation.objectmeta import IMMUTABLE
@@ -53,10 +53,12 @@ class LimitRangeStrategy(Strategy[v1.LimitRange]):
     allow_create_on_update = True
     columns = (NAME, Column("Created At", at("metadata.creationTimestamp", None), "date", description=AGE.description))
 
+    @override
     def prepare_for_create(self, obj: v1.LimitRange) -> None:
         """Generate a name for a LimitRange that has none; no other kind does this."""
         obj["metadata"]["name"] = obj["metadata"].get("name") or meta.new_uid()
 
+    @override
     def default(self, obj: v1.LimitRange) -> None:
         for item in obj.setdefault("spec", {}).get("limits") or ():
             for field in _LIMIT_FIELDS:
@@ -71,6 +73,7 @@ class LimitRangeStrategy(Strategy[v1.LimitRange]):
             if request:
                 item["defaultRequest"] = request
 
+    @override
     def rules(self, obj: v1.LimitRange) -> list[FieldError]:
         errors: list[FieldError] = []
         seen: set[str] = set()
@@ -172,10 +175,12 @@ class ResourceQuotaStrategy(Strategy[v1.ResourceQuota]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.ResourceQuota) -> None:
         if hard := obj.setdefault("spec", {}).get("hard"):
             round_resources(hard)
 
+    @override
     def rules(self, obj: v1.ResourceQuota) -> list[FieldError]:
         spec = obj["spec"]
         hard = spec.get("hard") or {}
@@ -196,12 +201,14 @@ class ResourceQuotaStrategy(Strategy[v1.ResourceQuota]):
             errors += _validate_scope_conflicts([e.get("scopeName", "") for e in expressions], scopes, path)
         return errors
 
+    @override
     def status_rules(self, new: v1.ResourceQuota, old: v1.ResourceQuota) -> list[FieldError]:
         status = new.get("status") or {}
         return _validate_amounts(status.get("hard") or {}, "status.hard") + _validate_amounts(
             status.get("used") or {}, "status.used"
         )
 
+    @override
     def warnings(self, obj: v1.ResourceQuota, old: v1.ResourceQuota | None = None) -> list[str]:
         if old is not None:
             return []
@@ -217,6 +224,7 @@ class ResourceQuotaStrategy(Strategy[v1.ResourceQuota]):
                 )
         return warnings
 
+    @override
     def update_rules(self, new: v1.ResourceQuota, old: v1.ResourceQuota) -> list[FieldError]:
         if set(new["spec"].get("scopes") or ()) != set(old["spec"].get("scopes") or ()):
             return [invalid_value("spec.scopes", new["spec"].get("scopes") or None, IMMUTABLE)]

@@ -6,7 +6,7 @@ needs. On an update, this module keeps those that the Service still needs.
 """
 
 from collections.abc import Callable
-from typing import Literal
+from typing import Literal, override
 
 from minik8s.api.validation import objectmeta, service_rules
 from minik8s.api.validation.address_rules import warn_of_cidr, warn_of_ip
@@ -71,9 +71,11 @@ class ServiceStrategy(Strategy[v1.Service]):
         super().__init__(resource)
         self.families = families
 
+    @override
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         return names.dns1123_label(names.mask_trailing_dash(name) if prefix else name)
 
+    @override
     def default(self, obj: v1.Service) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("sessionAffinity"):
@@ -101,12 +103,14 @@ class ServiceStrategy(Strategy[v1.Service]):
                 if ingress.get("ip"):
                     ingress.setdefault("ipMode", "VIP")
 
+    @override
     def prepare_for_create(self, obj: v1.Service) -> None:
         obj["status"] = {"loadBalancer": {}}
         _normalize_cluster_ips(obj["spec"], None)
         _drop_unused_traffic_policy(obj["spec"])
         self._init_ip_families(obj, None)
 
+    @override
     def prepare_for_update(self, new: v1.Service, old: v1.Service) -> None:
         new["status"] = old.get("status") or {"loadBalancer": {}}
         spec = new["spec"]
@@ -124,13 +128,16 @@ class ServiceStrategy(Strategy[v1.Service]):
         if errors := service_families.init_ip_families(obj["spec"], old_spec, self.families):
             self._raise_if_invalid(obj, errors)
 
+    @override
     def rules(self, obj: v1.Service) -> list[FieldError]:
         return service_rules.validate_service(obj)
 
+    @override
     def validate_update(self, new: v1.Service, old: v1.Service) -> list[FieldError]:
         errors = objectmeta.validate_update(new["metadata"], old["metadata"])
         return errors + service_rules.validate_update(new["spec"], old["spec"]) + self.rules(new)
 
+    @override
     def warnings(self, obj: v1.Service, old: v1.Service | None = None) -> list[str]:
         spec = obj["spec"]
         warnings = []
@@ -162,12 +169,15 @@ class ServiceStrategy(Strategy[v1.Service]):
             warnings.append('spec.externalName is ignored when spec.type is not "ExternalName"')
         return warnings
 
+    @override
     def status_warnings(self, obj: v1.Service) -> list[str]:
         return balancer_warnings(obj)
 
+    @override
     def status_rules(self, new: v1.Service, old: v1.Service) -> list[FieldError]:
         return service_rules.validate_balancer(new["status"].get("loadBalancer") or {}, new["spec"])
 
+    @override
     def selectable_fields(self, obj: v1.Service) -> dict[str, str]:
         spec = obj.get("spec") or {}
         fields = super().selectable_fields(obj)

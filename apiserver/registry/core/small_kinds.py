@@ -4,6 +4,7 @@ import base64
 import ipaddress
 import itertools
 from collections.abc import Iterator, Sequence
+from typing import override
 
 from minik8s.api.validation.address_rules import validate_ip, warn_of_ip
 from minik8s.api.validation.containers import PROTOCOLS
@@ -51,15 +52,18 @@ class NamespaceStrategy(Strategy[v1.Namespace]):
     selectable = ("status.phase",)
     columns = (NAME, Column("Status", at("status.phase"), description="Active or Terminating."), AGE)
 
+    @override
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         return names.dns1123_label(names.mask_trailing_dash(name) if prefix else name)
 
+    @override
     def default(self, obj: v1.Namespace) -> None:
         obj.setdefault("spec", {})
         obj.setdefault("status", {}).setdefault("phase", "Active")
         if obj["metadata"].get("name"):
             obj["metadata"].setdefault("labels", {})[_NAME_LABEL] = obj["metadata"]["name"]
 
+    @override
     def prepare_for_create(self, obj: v1.Namespace) -> None:
         obj["status"] = {"phase": "Active"}
         finalizers = obj["spec"].setdefault("finalizers", [])
@@ -68,12 +72,14 @@ class NamespaceStrategy(Strategy[v1.Namespace]):
         # The name may have been generated after the defaults were set.
         obj["metadata"].setdefault("labels", {})[_NAME_LABEL] = obj["metadata"].get("name", "")
 
+    @override
     def prepare_for_update(self, new: v1.Namespace, old: v1.Namespace) -> None:
         new["spec"] = {**new.get("spec", {}), "finalizers": (old.get("spec") or {}).get("finalizers") or []}
         if not new["spec"]["finalizers"]:
             del new["spec"]["finalizers"]
         new["status"] = old.get("status") or {}
 
+    @override
     def rules(self, obj: v1.Namespace) -> list[FieldError]:
         errors: list[FieldError] = []
         # For a new namespace, upstream's error path has no index.
@@ -87,6 +93,7 @@ class NamespaceStrategy(Strategy[v1.Namespace]):
                 errors.append(invalid_value(finalizers_path, finalizer, detail))
         return errors
 
+    @override
     def status_rules(self, new: v1.Namespace, old: v1.Namespace) -> list[FieldError]:
         phase = (new.get("status") or {}).get("phase")
         if new["metadata"].get("deletionTimestamp"):
@@ -98,9 +105,11 @@ class NamespaceStrategy(Strategy[v1.Namespace]):
             return [invalid_value("status.Phase", phase, detail)]
         return []
 
+    @override
     def check_field_label(self, label: str) -> str:
         return "metadata.name" if label == "name" else super().check_field_label(label)
 
+    @override
     def selectable_fields(self, obj: v1.Namespace) -> dict[str, str]:
         phase = (obj.get("status") or {}).get("phase", "")
         return {**super().selectable_fields(obj), "status.phase": phase}
@@ -139,6 +148,7 @@ class ConfigMapStrategy(Strategy[v1.ConfigMap]):
         AGE,
     )
 
+    @override
     def rules(self, obj: v1.ConfigMap) -> list[FieldError]:
         data = obj.get("data") or {}
         binary = obj.get("binaryData") or {}
@@ -158,6 +168,7 @@ class ConfigMapStrategy(Strategy[v1.ConfigMap]):
             errors.append(too_long("[]", _MAX_DATA_BYTES))
         return errors
 
+    @override
     def update_rules(self, new: v1.ConfigMap, old: v1.ConfigMap) -> list[FieldError]:
         return _validate_immutable(new, old, "data", "binaryData")
 
@@ -182,6 +193,7 @@ class SecretStrategy(Strategy[v1.Secret]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.Secret) -> None:
         if not obj.get("type"):
             obj["type"] = "Opaque"
@@ -189,6 +201,7 @@ class SecretStrategy(Strategy[v1.Secret]):
         for key, text in (obj.pop("stringData", None) or {}).items():
             obj.setdefault("data", {})[key] = base64.b64encode(text.encode()).decode()
 
+    @override
     def rules(self, obj: v1.Secret) -> list[FieldError]:
         data = obj.get("data") or {}
         errors: list[FieldError] = []
@@ -198,9 +211,11 @@ class SecretStrategy(Strategy[v1.Secret]):
             errors.append(too_long("data", _MAX_DATA_BYTES))
         return errors + _validate_secret_type(obj, data)
 
+    @override
     def update_rules(self, new: v1.Secret, old: v1.Secret) -> list[FieldError]:
         return self.immutable(new, old, "type") + _validate_immutable(new, old, "data")
 
+    @override
     def warnings(self, obj: v1.Secret, old: v1.Secret | None = None) -> list[str]:
         if obj["type"] != "kubernetes.io/tls":
             return []
@@ -208,6 +223,7 @@ class SecretStrategy(Strategy[v1.Secret]):
 
         return key_pair_warnings(base64.b64decode(obj["data"]["tls.crt"]), base64.b64decode(obj["data"]["tls.key"]))
 
+    @override
     def selectable_fields(self, obj: v1.Secret) -> dict[str, str]:
         return {**super().selectable_fields(obj), "type": obj.get("type", "")}
 
@@ -254,12 +270,15 @@ class ServiceAccountStrategy(Strategy[v1.ServiceAccount]):
         AGE,
     )
 
+    @override
     def prepare_for_create(self, obj: v1.ServiceAccount) -> None:
         _keep_only_secret_names(obj)
 
+    @override
     def prepare_for_update(self, new: v1.ServiceAccount, old: v1.ServiceAccount) -> None:
         _keep_only_secret_names(new)
 
+    @override
     def warnings(self, obj: v1.ServiceAccount, old: v1.ServiceAccount | None = None) -> list[str]:
         was_set = old is not None and _ENFORCE_SECRETS in meta.annotations(old)
         if was_set or _ENFORCE_SECRETS not in meta.annotations(obj):
@@ -296,14 +315,17 @@ class EndpointsStrategy(Strategy[v1.Endpoints]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.Endpoints) -> None:
         for subset in obj.get("subsets") or ():
             for port in subset.get("ports") or ():
                 port.setdefault("protocol", "TCP")
 
+    @override
     def rules(self, obj: v1.Endpoints) -> list[FieldError]:
         return Items("subsets", rule=_validate_subset)(obj, "")
 
+    @override
     def warnings(self, obj: v1.Endpoints, old: v1.Endpoints | None = None) -> list[str]:
         if meta.labels(obj).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller":
             return []

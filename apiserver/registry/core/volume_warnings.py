@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from itertools import islice
-from typing import NamedTuple, cast
+from typing import NamedTuple, cast, override
 
 from minik8s.api.poddefaults import TOKEN_PROJECTION
 from minik8s.api.validation.trust_projections import CERTIFICATE_FILES
@@ -42,6 +42,7 @@ class _File(NamedTuple):
     path: str
     source: str = ""
 
+    @override
     def __str__(self) -> str:
         return f"{quote(self.path)} ({self.source})" if self.source else quote(self.path)
 

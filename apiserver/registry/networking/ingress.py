@@ -1,6 +1,7 @@
 """The strategies of Ingresses and IngressClasses."""
 
 from collections.abc import Sequence
+from typing import override
 
 from minik8s.api.validation.address_rules import validate_ip
 from minik8s.api.validation.job_rules import validate_domain_prefixed_path
@@ -55,6 +56,7 @@ class IngressStrategy(Strategy[v1.Ingress]):
         AGE,
     )
 
+    @override
     def rules(self, obj: v1.Ingress) -> list[FieldError]:
         spec = obj.get("spec") or {}
         errors: list[FieldError] = []
@@ -63,6 +65,7 @@ class IngressStrategy(Strategy[v1.Ingress]):
             errors.append(invalid_value("spec", spec.get("rules"), detail))
         return errors + _SPEC(spec, "spec")
 
+    @override
     def validate(self, obj: v1.Ingress) -> list[FieldError]:
         errors = super().validate(obj)
         annotation = (obj["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION)
@@ -71,15 +74,18 @@ class IngressStrategy(Strategy[v1.Ingress]):
             errors.append(invalid_value(f"annotations.{_CLASS_ANNOTATION}", annotation, detail))
         return errors
 
+    @override
     def warnings(self, obj: v1.Ingress, old: v1.Ingress | None = None) -> list[str]:
         has_annotation = _CLASS_ANNOTATION in (obj["metadata"].get("annotations") or {})
         if old is not None or not has_annotation or "ingressClassName" in obj["spec"]:
             return []
         return [f"annotation \"{_CLASS_ANNOTATION}\" is deprecated, please use 'spec.ingressClassName' instead"]
 
+    @override
     def status_warnings(self, obj: v1.Ingress) -> list[str]:
         return balancer_warnings(obj)
 
+    @override
     def status_rules(self, new: v1.Ingress, old: v1.Ingress) -> list[FieldError]:
         entries = ((new.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
         errors: list[FieldError] = []
@@ -188,11 +194,13 @@ class IngressClassStrategy(Strategy[v1.IngressClass]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.IngressClass) -> None:
         parameters = (obj.get("spec") or {}).get("parameters")
         if parameters is not None:
             parameters.setdefault("scope", "Cluster")
 
+    @override
     def rules(self, obj: v1.IngressClass) -> list[FieldError]:
         spec = obj.get("spec") or {}
         controller = spec.get("controller", "")
@@ -207,6 +215,7 @@ class IngressClassStrategy(Strategy[v1.IngressClass]):
             errors += _validate_parameters(spec["parameters"], "spec.parameters")
         return errors
 
+    @override
     def update_rules(self, new: v1.IngressClass, old: v1.IngressClass) -> list[FieldError]:
         return self.immutable(new, old, "spec.controller")
 

@@ -2,6 +2,7 @@
 
 import ipaddress
 from collections.abc import Iterator
+from typing import override
 
 from minik8s.api.validation import objectmeta
 from minik8s.api.validation.address_rules import validate_cidr, validate_ip, warn_of_cidr
@@ -36,6 +37,7 @@ class NetworkPolicyStrategy(Strategy[v1.NetworkPolicy]):
         AGE,
     )
 
+    @override
     def default(self, obj: v1.NetworkPolicy) -> None:
         spec = obj.setdefault("spec", {})
         spec.setdefault("podSelector", {})
@@ -45,6 +47,7 @@ class NetworkPolicyStrategy(Strategy[v1.NetworkPolicy]):
             for port in rule.get("ports") or ():
                 port.setdefault("protocol", "TCP")
 
+    @override
     def rules(self, obj: v1.NetworkPolicy) -> list[FieldError]:
         spec = obj["spec"]
         errors = validate_label_selector(spec.get("podSelector"), "spec.podSelector")
@@ -57,6 +60,7 @@ class NetworkPolicyStrategy(Strategy[v1.NetworkPolicy]):
             return [*errors, invalid_value("spec.policyTypes", kinds, "may not specify more than two policyTypes")]
         return errors + Items("policyTypes", choices=_DIRECTIONS)(spec, "spec")
 
+    @override
     def warnings(self, obj: v1.NetworkPolicy, old: v1.NetworkPolicy | None = None) -> list[str]:
         warnings = []
         for block, path in _ip_blocks(obj):
@@ -149,13 +153,16 @@ class ServiceCIDRStrategy(Strategy[v1.ServiceCIDR]):
         AGE,
     )
 
+    @override
     def prepare_for_status_update(self, new: v1.ServiceCIDR, old: v1.ServiceCIDR) -> None:
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
+    @override
     def rules(self, obj: v1.ServiceCIDR) -> list[FieldError]:
         return _validate_cidrs((obj.get("spec") or {}).get("cidrs") or [])
 
+    @override
     def validate_update(self, new: v1.ServiceCIDR, old: v1.ServiceCIDR) -> list[FieldError]:
         """Validate an update. The CIDRs are immutable, except that a second one may be added for dual-stack."""
         errors = objectmeta.validate_update(new["metadata"], old["metadata"])
@@ -214,18 +221,21 @@ class IPAddressStrategy(Strategy[v1.IPAddress]):
         AGE,
     )
 
+    @override
     def rules(self, obj: v1.IPAddress) -> list[FieldError]:
         parent = (obj.get("spec") or {}).get("parentRef")
         if parent is None:
             return [required("spec.parentRef")]
         return _PARENT(parent, "spec.parentRef")
 
+    @override
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         if ip_errors := validate_ip(name, ""):
             return [ip_errors[0].detail]
         canonical = str(ipaddress.ip_address(name))
         return [] if name == canonical else [f'must be in canonical form ("{canonical}")']
 
+    @override
     def validate_update(self, new: v1.IPAddress, old: v1.IPAddress) -> list[FieldError]:
         errors = objectmeta.validate_update(new["metadata"], old["metadata"])
         return errors + self.immutable(new, old, "spec.parentRef")

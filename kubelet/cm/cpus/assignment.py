@@ -10,7 +10,7 @@ from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import exclusive_cpu_count
 
 #: CPU -> (socket, core within that socket).
-Cores = Mapping[int, tuple[int, int]]
+type Cores = Mapping[int, tuple[int, int]]
 
 
 class NotEnoughCPUs(Exception):

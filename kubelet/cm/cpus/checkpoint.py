@@ -16,7 +16,7 @@ _FNV_OFFSET_BASIS = 2166136261
 _FNV_PRIME = 16777619
 
 #: Pod UID -> container name -> its exclusive CPUs.
-Assigned = dict[str, dict[str, CpuSet]]
+type Assigned = dict[str, dict[str, CpuSet]]
 
 
 def checksum(policy: str, shared: str, entries: Mapping[str, Mapping[str, str]]) -> int:

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-CpuSet = frozenset[int]
+type CpuSet = frozenset[int]
 _MAX_CPUS = 8192  # the kernel's largest NR_CPUS
 
 

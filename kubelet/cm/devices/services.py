@@ -28,7 +28,7 @@ from minik8s.net.grpc.status import Code, RpcError
 
 log = logging.getLogger(__name__)
 
-_Method = Callable[[bytes], Awaitable[Message]]
+type _Method = Callable[[bytes], Awaitable[Message]]
 
 
 async def _serve(listener: socket.socket, service: str, methods: dict[str, _Method]) -> None:

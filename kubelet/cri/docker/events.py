@@ -19,7 +19,7 @@ RECONNECT_SECONDS = 1.0
 _REPLAY_SECONDS = 5.0
 
 #: ``(action, container id, the container's labels)``
-Handler = Callable[[str, str, dict[str, str]], None]
+type Handler = Callable[[str, str, dict[str, str]], None]
 
 
 async def watch(

@@ -30,7 +30,7 @@ _MAX_PART = 3 * MAX_LINE + 64
 _STREAMS = {1: b"stdout", 2: b"stderr"}
 
 #: A stream number, and ``TIME MESSAGE``.
-_Frame = tuple[int, bytes]
+type _Frame = tuple[int, bytes]
 
 
 def last_written(path: Path) -> tuple[str, int]:

@@ -8,7 +8,7 @@ import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable
 
-_Chunk = tuple[int, bytes]
+type _Chunk = tuple[int, bytes]
 
 _MAX_QUEUED = 1 << 20
 _MAX_QUEUED_AFTER_EXIT = 16 << 20

@@ -4,7 +4,7 @@ import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from minik8s.images import layout
 from minik8s.images.archive import checked_names, opened
@@ -32,9 +32,11 @@ class NativeBackend(ImageBackend):
         self._mode = RuntimeMode()
         self.service = NativeImages(self.store, self._mode)
 
+    @override
     async def start(self) -> None:
         self._mode.mode, self._mode.note = await privileges.detect()
 
+    @override
     async def load(self, path: str, tag: str, *, on_host: bool) -> list[str]:
         if self._mode.mode == "plain":
             raise RuntimeServiceError(self._mode.note)
@@ -53,6 +55,7 @@ class NativeBackend(ImageBackend):
         await self.store.free_replaced()
         return loaded
 
+    @override
     async def base(self, image: Image) -> folder.Base:
         files = self.store.files(image.id)
         if files is None:
@@ -61,9 +64,11 @@ class NativeBackend(ImageBackend):
             )
         return folder.Base(*self.store.contents(image.id), on_host=files.on_host)
 
+    @override
     async def takes_omitted_layers(self) -> bool:
         return True
 
+    @override
     async def export(self, image: Image, diff_ids: Sequence[str], scratch: Path) -> dict[str, Path]:
         """Take the layers from the archives that are kept for other machines, or else from the image's registry."""
         files = await baselayers.from_archives(thinarchives.kept(self._archives), diff_ids, scratch)
@@ -72,16 +77,20 @@ class NativeBackend(ImageBackend):
             files |= await baselayers.from_registry(parse(image.repo_digests[0]), missing, scratch)
         return files
 
+    @override
     async def exportable(self) -> list[Image]:
         return []
 
+    @override
     async def held(self, diff_ids: Sequence[str], like: Sequence[str]) -> dict[str, Any]:
         return dict.fromkeys(await self.store.held_layers(diff_ids))
 
+    @override
     async def find(self, name: str) -> Image | None:
         image = self.store.image(name) or await self.service.image_status(name)
         return image or (Image("", [], [], 0) if await self.store.lost_bases(name) else None)
 
+    @override
     async def verify(self, names: list[str]) -> None:
         if loss := self.store.loss():
             raise RuntimeServiceError(loss)

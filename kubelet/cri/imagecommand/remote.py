@@ -3,7 +3,7 @@
 import os
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.platforms import choose
@@ -24,12 +24,15 @@ class RemoteBackend(ImageBackend):
         self._images = RemoteImages(self._connection)
         self.service = self._images
 
+    @override
     async def start(self) -> None:
         self._connection.open()
 
+    @override
     async def close(self) -> None:
         await self._connection.close()
 
+    @override
     async def load(self, path: str, tag: str, *, on_host: bool) -> list[str]:
         if await self._images.is_crio():
             return await crioarchive.load(self._images, path, tag)
@@ -46,6 +49,7 @@ class RemoteBackend(ImageBackend):
             await self._images.await_current(name)
         return loaded
 
+    @override
     async def base(self, image: Image) -> folder.Base:
         described = await self._images.configuration(image)
         on_host = hostimage.is_built_on_host(image.repo_tags)
@@ -65,9 +69,11 @@ class RemoteBackend(ImageBackend):
             return []
         return manifest["layers"] if manifest["config"]["digest"] == image.id else []
 
+    @override
     async def takes_omitted_layers(self) -> bool:
         return await self._images.is_crio()
 
+    @override
     async def export(self, image: Image, diff_ids: Sequence[str], scratch: Path) -> dict[str, Path]:
         await self._images.export(image, str(scratch / "base.tar"))
         return await baselayers.from_archives([scratch / "base.tar"], diff_ids, scratch)

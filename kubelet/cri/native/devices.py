@@ -32,7 +32,7 @@ ALLOWED = [
 ]
 
 #: An entry of ALLOWED.
-Rule = tuple[str, int, int, str]
+type Rule = tuple[str, int, int, str]
 
 
 def rules(devices: Iterable[Device]) -> list[Rule]:

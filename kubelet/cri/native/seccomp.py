@@ -15,10 +15,10 @@ import orjson
 
 from minik8s.kubelet.cri.shim.identity import CAPABILITIES
 
-Instruction = tuple[int, int, int, int]  # code, jump if true, jump if false, constant: struct sock_filter
-Condition = tuple[int, str, int, int]  # argument, operator, value, second value
-Rule = tuple[tuple[Condition, ...], int]  # the action when all conditions hold
-Leaf = int | tuple[Rule, ...]
+type Instruction = tuple[int, int, int, int]  # code, jump if true, jump if false, constant: struct sock_filter
+type Condition = tuple[int, str, int, int]  # argument, operator, value, second value
+type Rule = tuple[tuple[Condition, ...], int]  # the action when all conditions hold
+type Leaf = int | tuple[Rule, ...]
 
 # machine -> (column in systemcalls.json, AUDIT_ARCH, libseccomp's name): the native architecture, then the 32-bit one
 _ARCHITECTURES = {

@@ -22,7 +22,7 @@ _KINDS = {
 }
 
 #: ``{id: (sandbox, state)}`` of all sandboxes and containers
-Seen = dict[str, tuple[str, str]]
+type Seen = dict[str, tuple[str, str]]
 
 
 def changes(before: Seen, now: Seen) -> list[tuple[str, str, str]]:

@@ -10,7 +10,7 @@ import orjson
 
 from minik8s.images.errors import RuntimeServiceError
 
-Info = Mapping[str, str]
+type Info = Mapping[str, str]
 
 
 def _object(info: Info, key: str) -> dict[str, Any]:

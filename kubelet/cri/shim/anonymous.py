@@ -4,8 +4,6 @@ Each is a directory of the container's on the node's disk. It starts as a copy o
 writable under a read-only root, and is removed with the container.
 """
 
-from __future__ import annotations
-
 import posix
 import stat
 

@@ -4,8 +4,6 @@ When an unconfined process execs, the kernel attaches the profile for that path,
 profile for ``/usr/sbin/mysqld`` would confine an image's ``mysqld``. In an empty policy namespace, nothing attaches.
 """
 
-from __future__ import annotations
-
 import posix
 
 NAMESPACE = "/sys/kernel/security/apparmor/policy/namespaces/minik8s"

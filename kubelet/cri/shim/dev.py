@@ -4,8 +4,6 @@ The container gets device nodes of its own. Those of the node belong to root, so
 mode or owner for the whole machine: in ``/dev``, through a masked file, or through its standard input.
 """
 
-from __future__ import annotations
-
 import posix
 import stat
 from posixpath import normpath

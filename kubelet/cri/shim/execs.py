@@ -1,7 +1,5 @@
 """Runs and tracks exec processes in a container (``kubectl exec``), from fork to reporting the exit code."""
 
-from __future__ import annotations
-
 import _signal  # type: ignore[import-not-found]
 import posix
 import select

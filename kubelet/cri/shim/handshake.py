@@ -5,8 +5,6 @@ comes from the kernel (``SCM_CREDENTIALS``), texts are truncated and only displa
 a PTY master, and nothing is unmarshalled.
 """
 
-from __future__ import annotations
-
 import _socket
 import fcntl
 import posix

@@ -4,15 +4,13 @@ As under containerd, the ids come from the image's ``/etc/passwd`` and ``/etc/gr
 its execs. The home directory comes from the ``/etc/passwd`` that each process finds, which may be a volume.
 """
 
-from __future__ import annotations
-
 import posix
 import stat
 
 from . import paths, syscalls
 
 #: A uid, a gid and the supplementary groups.
-Ids = tuple[int, int, list[int]]
+type Ids = tuple[int, int, list[int]]
 
 _ENOENT = 2
 _EINVAL = 22

@@ -3,8 +3,6 @@
 Landlock governs opening, creating, renaming and removing files. It has no say in their modes, owners and times.
 """
 
-from __future__ import annotations
-
 import posix
 import stat
 

@@ -9,8 +9,6 @@ From the start, neither holds any of the monitor's descriptors, and neither can 
 CVE-2024-21626). They report over :mod:`.handshake`.
 """
 
-from __future__ import annotations
-
 import _signal  # type: ignore[import-not-found]
 import fcntl
 import posix

@@ -4,8 +4,6 @@ The writer also rotates it, so the limits hold exactly, even under a flood or wh
 renamed to ``0.log.20261121-042305.123456789``, and the oldest such files are deleted.
 """
 
-from __future__ import annotations
-
 import posix
 import time
 

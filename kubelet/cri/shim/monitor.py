@@ -23,8 +23,6 @@ container outlives, such as lost output. "started" also has an "error", which is
 container's program.
 """
 
-from __future__ import annotations
-
 # There is one monitor for each container, so it saves memory with the C modules behind os, signal and socket.
 import _signal  # type: ignore[import-not-found]
 import _socket

@@ -4,8 +4,6 @@ An image or a volume can hold a link to anywhere. So a mount point is judged by 
 is used only through its descriptor. A *pinned* path is the ``/proc/self/fd`` path of one; ``root`` is always pinned.
 """
 
-from __future__ import annotations
-
 import posix
 import stat
 

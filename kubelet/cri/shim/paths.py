@@ -5,8 +5,6 @@ Here each component is opened with ``O_NOFOLLOW`` relative to its parent's descr
 starting directory. ``openat2`` does this since Linux 5.6, but our paths are short and this works on every kernel.
 """
 
-from __future__ import annotations
-
 import posix
 import stat
 

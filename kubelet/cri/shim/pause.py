@@ -5,8 +5,6 @@ the pod's ``/dev/shm``, it has no capabilities, it runs as nobody, seccomp lets 
 executable prevents ptrace.
 """
 
-from __future__ import annotations
-
 import posix
 
 from . import identity, launch, rootfs, singleuser, syscalls, users, wire

@@ -5,8 +5,6 @@ Docker opens a mount's source by name, long after it could be checked. So each s
 engine's mount namespace and last until our stdin closes, so none leak if the kubelet dies.
 """
 
-from __future__ import annotations
-
 import _socket
 import posix
 import stat

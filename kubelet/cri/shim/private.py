@@ -6,8 +6,6 @@ so the few that changed last are always listed again, and also the last few belo
 :func:`find` can miss a new mode for that hour.
 """
 
-from __future__ import annotations
-
 import marshal
 import posix
 import stat
@@ -18,9 +16,9 @@ LOCAL = "/usr/local"
 FILE_PREFIX = "listing-"
 
 #: A directory's change time, and the paths of its subdirectories and of its private files.
-_Listing = tuple[int, list[str], list[str]]
+type _Listing = tuple[int, list[str], list[str]]
 #: The user and group with whose files a directory is listed each time.
-_Owner = tuple[int, int] | None
+type _Owner = tuple[int, int] | None
 
 _PUBLIC_DIRECTORY = stat.S_IROTH | stat.S_IXOTH
 _ALWAYS_LISTED = 16

@@ -1,8 +1,7 @@
 """Identifies and kills processes, safely against pid reuse."""
 
-from __future__ import annotations
-
 import _signal  # type: ignore[import-not-found]
+import itertools
 import posix
 import time
 
@@ -61,13 +60,13 @@ def kill_listed(listed: Callable[[], set[int]], seconds: float) -> set[int]:
             deadline = time.monotonic() + seconds
         elif time.monotonic() >= deadline:
             break
-        for chunk in _chunks(sorted(pids)):
+        for chunk in itertools.batched(sorted(pids), _MAX_PIDFDS, strict=False):
             _kill_if_still_listed(chunk, listed)
         time.sleep(0.002)
     return pids
 
 
-def _kill_if_still_listed(pids: list[int], listed: Callable[[], set[int]]) -> None:
+def _kill_if_still_listed(pids: tuple[int, ...], listed: Callable[[], set[int]]) -> None:
     pidfds = {}
     for pid in pids:
         try:
@@ -84,10 +83,6 @@ def _kill_if_still_listed(pids: list[int], listed: Callable[[], set[int]]) -> No
             pass
         finally:
             posix.close(pidfd)
-
-
-def _chunks(pids: list[int]) -> list[list[int]]:
-    return [pids[start : start + _MAX_PIDFDS] for start in range(0, len(pids), _MAX_PIDFDS)]
 
 
 def kill_all(cgroups: list[str]) -> None:

@@ -7,8 +7,6 @@ directory is chosen: an overlay does not show submounts, and in a user namespace
 that has any.
 """
 
-from __future__ import annotations
-
 import _socket
 import posix
 import stat

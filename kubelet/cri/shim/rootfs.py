@@ -6,8 +6,6 @@ anything is mounted: only a ``Bidirectional`` volume stays a peer. Targets are r
 symlinks the image or a volume holds.
 """
 
-from __future__ import annotations
-
 import posix
 import stat
 from posixpath import basename, normpath
@@ -21,7 +19,7 @@ if TYPE_CHECKING:
 
     from .specs import ContainerSpec, OverlaySpec
 
-Trees = dict[str, int]
+type Trees = dict[str, int]
 
 _CGROUPS = "/sys/fs/cgroup"
 _MAX_OPTIONS = 4095  # bytes: the kernel silently cuts mount options at one page

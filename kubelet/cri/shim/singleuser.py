@@ -8,8 +8,6 @@ Containers of one pod with the same user and group share that namespace, or they
 processes. Capabilities in it do not apply to the pod's network or mounts, so root keeps group 0 if it needs them.
 """
 
-from __future__ import annotations
-
 import fcntl
 import posix
 

@@ -7,8 +7,6 @@ when the other end closes. Its children keep running, reparented to init, so the
 any time.
 """
 
-from __future__ import annotations
-
 import _signal  # type: ignore[import-not-found]
 import _socket
 import posix

@@ -4,8 +4,6 @@ Such a container has one user (:mod:`.singleuser`). An entrypoint that changes o
 bare EINVAL or EPERM, which only its output explains. Most skip that step if they start as the user whom they want.
 """
 
-from __future__ import annotations
-
 import posix
 
 from . import identity, paths

@@ -6,8 +6,6 @@ Every function raises ``OSError`` with the call's name and argument in the text:
 user reads.
 """
 
-from __future__ import annotations
-
 import ctypes
 import posix
 

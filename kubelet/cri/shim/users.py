@@ -8,8 +8,6 @@ so they are prepared here before the container's process joins the pod. The writ
 pod's root.
 """
 
-from __future__ import annotations
-
 import posix
 from posixpath import dirname, islink
 

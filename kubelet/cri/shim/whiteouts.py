@@ -5,8 +5,6 @@ overlayfs stops a lookup at a whiteout, so one that lies below a directory makes
 neither xattrs nor the nested whiteouts of Linux 6.7.
 """
 
-from __future__ import annotations
-
 import posix
 import stat
 from posixpath import isfile, join, split

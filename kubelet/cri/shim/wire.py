@@ -7,8 +7,6 @@ megabyte. Unmarshalling is safe here, since only processes of the same user can 
 packet is passed in a memfd.
 """
 
-from __future__ import annotations
-
 import _socket
 import marshal
 import posix

@@ -11,7 +11,7 @@ import shutil
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 from minik8s.util.formats import gostructs
 from minik8s.util.host import programs
@@ -50,6 +50,7 @@ class Login(NamedTuple):
     key: str
     helper: str = ""
 
+    @override
     def __str__(self) -> str:
         user = self.credentials.get("username")
         place = f"from {self.helper}, which {self.file.path} names" if self.helper else f"in {self.file.path}"

@@ -34,7 +34,7 @@ class Balancer(NamedTuple):
 
 
 #: By the load balancer's address.
-Balancers = dict[str, Balancer]
+type Balancers = dict[str, Balancer]
 
 
 @runtime_checkable

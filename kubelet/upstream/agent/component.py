@@ -5,7 +5,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery import v1
 from minik8s.componentbase.flags import flag
@@ -46,6 +46,7 @@ class _Network(RemoteNetwork):
         super().__init__(home, live_sandboxes)
         self._images = images
 
+    @override
     async def _handle(self, request: dict[str, Any]) -> dict[str, Any]:
         if "image" in request:
             return {"mounts": await self._images.program_mounts(request["image"], request["targets"])}

@@ -1,7 +1,7 @@
 """References to objects, and what federation knows about particular kinds. Upstream: Karmada's resource interpreter."""
 
 import hashlib
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.meta import Object
@@ -44,6 +44,7 @@ class Ref(NamedTuple):
         group, kind, namespace, name = text.split("/", 3)
         return cls(Kind(group, kind), namespace, name)
 
+    @override
     def __str__(self) -> str:
         return "/".join((*self.kind, self.namespace, self.name))
 

@@ -25,7 +25,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 
 #: Runs of replicas in one member. A run of 0 marks a member that has a shared claim, but no replica yet.
-Order = tuple[tuple[str, int], ...]
+type Order = tuple[tuple[str, int], ...]
 #: Replicas are handed out singly up to twice this many, and beyond that in runs, which bounds the order's length.
 _STEPS = 100
 CLAIM_EXISTS = 1

@@ -17,7 +17,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient.federation import selects_cluster
 
 #: Member -> replicas; None for kinds that have none.
-Targets = dict[str, int | None]
+type Targets = dict[str, int | None]
 
 
 class Decision(NamedTuple):

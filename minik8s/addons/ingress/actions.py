@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from minik8s.addons.ingress.backends import Backend
 
-Lines = list[bytes]
+type Lines = list[bytes]
 #: Starts a check of the request's credentials, and returns whether they will prove valid.
-Authentication = Callable[[], Future[bool]]
+type Authentication = Callable[[], Future[bool]]
 #: Counts a request against its limits. Returns what to call when the request has ended, or None if it exceeds them.
 type Admission = Callable[[], Callable[[], None] | None]
 

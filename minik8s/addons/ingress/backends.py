@@ -10,7 +10,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.net.hollowaddress import is_hollow_endpoint
 
 SERVICE_LABEL = "kubernetes.io/service-name"
-Address = tuple[str, int]
+type Address = tuple[str, int]
 _SERVICE_DOMAIN = ".svc.cluster.local"
 _MAX_ALIASES = 8
 

@@ -38,7 +38,7 @@ _STAND_IN_CLASSES = ("nginx", "traefik")
 #: Events about annotations need no delay. Beyond this many, the recorder would merge them and lose names.
 _ANNOTATION_REASONS = (settings.IGNORED, settings.INVALID)
 _MAX_SIMILAR_EVENTS = 8
-Problem = tuple[str, str]  # (reason of the event, its message)
+type Problem = tuple[str, str]  # (reason of the event, its message)
 
 
 class IngressController:

@@ -4,7 +4,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any
+from typing import Any, override
 
 from minik8s.addons.ingress import heads
 from minik8s.addons.ingress.actions import (
@@ -37,7 +37,7 @@ _SWEEP_SECONDS = 1.0
 
 
 #: (method, host, URL, head) -> backend or action; may raise :class:`BadPath`.
-Find = Callable[[bytes, bytes, bytes, heads.Head], Backend | RouteAction | None]
+type Find = Callable[[bytes, bytes, bytes, heads.Head], Backend | RouteAction | None]
 
 
 class ProxyState:
@@ -125,6 +125,7 @@ class ClientProtocol(asyncio.Protocol):
 
     # --- the transport ------------------------------------------------------------------------------------------
 
+    @override
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
         relay.defer_eof(transport)
@@ -135,6 +136,7 @@ class ClientProtocol(asyncio.Protocol):
         self._state.connections.add(self)
         self.deadline = self._state.clock() + _IDLE_SECONDS
 
+    @override
     def data_received(self, data: bytes) -> None:
         if self._tunnel is not None:
             self._tunnel.write(data)
@@ -185,6 +187,7 @@ class ClientProtocol(asyncio.Protocol):
         self.hold("misread")
         self._advance()
 
+    @override
     def connection_lost(self, exc: Exception | None) -> None:
         self.closed = True
         self._state.connections.discard(self)
@@ -196,6 +199,7 @@ class ClientProtocol(asyncio.Protocol):
             self._responding.abandon()
             self._responding = None
 
+    @override
     def pause_writing(self) -> None:
         """Pause reading from the backend, because the client reads too slowly."""
         self._write_blocked = True
@@ -204,6 +208,7 @@ class ClientProtocol(asyncio.Protocol):
         if source is not None:
             source.pause_reading()
 
+    @override
     def resume_writing(self) -> None:
         self._write_blocked = False
         self.deadline = 0.0

@@ -22,7 +22,7 @@ _SLASHES = re.compile(rb"/+")
 #: The longest path that patterns are run on; nginx's limit for a request line.
 _MAX_PATTERN_PATH = 8192
 
-PathTest = Callable[[bytes], object]
+type PathTest = Callable[[bytes], object]
 #: What a rule leads to: a :class:`Target`, or a rule with annotations.
 
 

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from functools import cache
-from typing import Any, Protocol
+from typing import Any, Protocol, override
 
 from minik8s.addons.ingress import heads
 from minik8s.addons.ingress.actions import Timeouts, changed_response
@@ -67,6 +67,7 @@ class BackendProtocol(asyncio.Protocol):
 
     # --- the transport ------------------------------------------------------------------------------------------
 
+    @override
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
         relay.defer_eof(transport)
@@ -76,6 +77,7 @@ class BackendProtocol(asyncio.Protocol):
         if on_connected is not None:
             on_connected()
 
+    @override
     def data_received(self, data: bytes) -> None:
         if self._tunnel is not None:
             self._tunnel.write(data)
@@ -138,6 +140,7 @@ class BackendProtocol(asyncio.Protocol):
             self.close()
         exchange.finished()
 
+    @override
     def connection_lost(self, exc: Exception | None) -> None:
         self.closed = True
         self._pool.connections.discard(self)
@@ -155,6 +158,7 @@ class BackendProtocol(asyncio.Protocol):
         else:
             exchange.backend_failed("the endpoint closed the connection")
 
+    @override
     def pause_writing(self) -> None:
         self._write_blocked = True
         self._restart_timeout()
@@ -162,6 +166,7 @@ class BackendProtocol(asyncio.Protocol):
         if client is not None:
             client.hold("endpoint")
 
+    @override
     def resume_writing(self) -> None:
         self._write_blocked = False
         self._restart_timeout()

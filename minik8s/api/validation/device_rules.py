@@ -44,7 +44,7 @@ _ONE_KIND = "exactly one of `exactly` or `firstAvailable` is required"
 _NO_REQUEST = "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
 _ONE_ATTRIBUTE = 'exactly one of "matchAttribute" or "distinctAttribute" is required, but multiple fields are set'
 
-Names = dict[str, frozenset[str]]
+type Names = dict[str, frozenset[str]]
 """A claim's request names, each with the names of its subrequests."""
 
 

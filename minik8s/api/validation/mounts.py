@@ -11,7 +11,7 @@ from minik8s.apimachinery.errors import (
     required,
 )
 
-Volumes = dict[str, v1.Volume]
+type Volumes = dict[str, v1.Volume]
 
 _PROPAGATION = ("Bidirectional", "HostToContainer", "None")
 _RECURSIVE = ("Disabled", "Enabled", "IfPossible")

@@ -7,7 +7,7 @@ from minik8s.api.validation.volumes import validate_local_path
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, quote
 
-Annotations = dict[str, str]
+type Annotations = dict[str, str]
 
 MIRROR = "kubernetes.io/config.mirror"
 _DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"

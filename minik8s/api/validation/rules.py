@@ -30,9 +30,9 @@ from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.util.formats import jsonvalue
 from minik8s.util.preemption import checkpoint
 
-Rule = Callable[[Any, str], list[FieldError]]
+type Rule = Callable[[Any, str], list[FieldError]]
 """A validation rule: takes a value and its field path, and returns the errors."""
-Form = Callable[[Any], list[str]]
+type Form = Callable[[Any], list[str]]
 """A format check of a string or number that returns the problems, such as ``names.dns1123_label``."""
 
 

@@ -27,7 +27,7 @@ from minik8s.util.formats import jsonvalue
 
 #: Converts an object to another API version and returns it with that version's schema; None if the version is not
 #: served, so that its managers are dropped. May raise ``ConversionError``.
-Converter = Callable[[Object, str], tuple[Object, Schema | None] | None]
+type Converter = Callable[[Object, str], tuple[Object, Schema | None] | None]
 
 _NEVER_OWNED_METADATA = frozenset(
     {"name", "namespace", "creationTimestamp", "selfLink", "uid", "clusterName", "generation", "managedFields"}

@@ -9,6 +9,7 @@ mutate a set: every operation returns a new one that shares unchanged subtrees. 
 ``"."`` first; see ``ordered``.
 """
 
+import itertools
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -16,8 +17,8 @@ from minik8s.apimachinery.apply import element
 from minik8s.apimachinery.apply.element import ElementError
 from minik8s.util.preemption import checkpoint
 
-FieldSet = dict[str, Any]
-Path = tuple[str, ...]
+type FieldSet = dict[str, Any]
+type Path = tuple[str, ...]
 SELF = "."
 
 
@@ -121,9 +122,8 @@ def union_of(sets: Iterable[FieldSet]) -> FieldSet:
     """Return the union of many field sets. Merges pairwise, because merging in sequence copies quadratically."""
     pending = list(sets)
     while len(pending) > 1:
-        pending = [
-            union(*pending[i : i + 2]) if i + 1 < len(pending) else pending[i] for i in range(0, len(pending), 2)
-        ]
+        pairs = itertools.batched(pending, 2, strict=False)
+        pending = [union(*pair) if len(pair) == 2 else pair[0] for pair in pairs]
     return pending[0] if pending else {}
 
 

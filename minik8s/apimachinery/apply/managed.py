@@ -5,7 +5,7 @@ sorted in upstream's order. At most ten Update entries are kept: the oldest are 
 """
 
 from dataclasses import dataclass, replace
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 from minik8s.apimachinery.apply import fieldset
 from minik8s.apimachinery.apply.element import ElementError, json_text
@@ -38,6 +38,7 @@ class Manager(NamedTuple):
         pairs = zip(_IDENTIFYING, self, strict=True)
         return "{" + ",".join(f"{quote(key)}:{json_text(value)}" for key, value in pairs if value) + "}"
 
+    @override
     def __str__(self) -> str:
         """Format the manager for conflict messages: ``"kubectl" with subresource "status" using v1``."""
         text = quote(self.name)
@@ -64,7 +65,7 @@ class Owned:
     """The encoded entry, cached for as long as it is unchanged."""
 
 
-Managed = dict[Manager, Owned]
+type Managed = dict[Manager, Owned]
 
 
 def with_fields(owned: Owned, fields: FieldSet) -> Owned:

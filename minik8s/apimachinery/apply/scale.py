@@ -14,9 +14,9 @@ from minik8s.apimachinery.apply.managed import Managed, Owned
 SCALE_VERSION = "autoscaling/v1"
 REPLICAS: Path = ("f:spec", "f:replicas")
 
-Entries = list[dict[str, Any]]
+type Entries = list[dict[str, Any]]
 #: The parent's API versions. A mapping gives the path of each one's replicas, or None if it has no scale subresource.
-_Versions = Collection[str] | Mapping[str, Path | None]
+type _Versions = Collection[str] | Mapping[str, Path | None]
 
 
 def _paths(api_version: str, path: Path, versions: _Versions) -> dict[str, Path | None]:

@@ -5,7 +5,7 @@ granular, lists and scalars are leaves. The schema data lacks upstream's default
 defaults to TCP), so they are listed here.
 """
 
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery.apply import element
 from minik8s.apimachinery.apply.element import ElementError
@@ -54,6 +54,7 @@ class Shape:
         self.single = ""
         """For lists with a single key: the path element's text up to the key's value."""
 
+    @override
     def __repr__(self) -> str:
         kind = ("leaf", "struct", "map", "keyed list", "set", "deduced")[self.kind]
         return f"<Shape {kind} {self.schema!r}>"

@@ -41,7 +41,7 @@ def check(obj: dict[str, Any], schema: Schema | None, *, duplicates: bool = Fals
 #: The maximum length of the error text, in characters. The first error is never cut.
 _MAX_ERROR_LENGTH = 1 << 20
 #: A path as a linked list (parent, path element). It is formatted only on error: long names can have many children.
-_Path = tuple[Any, str] | None
+type _Path = tuple[Any, str] | None
 
 
 def _format_path(path: _Path) -> str:

@@ -6,7 +6,7 @@ counted apart, in steps of about ten bytes or half a microsecond, so the budget 
 rather than timing gives the same result on every machine.
 """
 
-from typing import NoReturn
+from typing import NoReturn, override
 
 from minik8s.util.preemption import checkpoint
 
@@ -92,8 +92,10 @@ class StepBudget(Budget):
     def __init__(self, budget: Budget) -> None:
         self._budget = budget
 
+    @override
     def spend(self, cost: int) -> None:
         self._budget.count_steps(cost)
 
+    @override
     def count_steps(self, steps: int) -> None:
         self._budget.count_steps(steps)

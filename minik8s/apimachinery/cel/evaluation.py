@@ -35,11 +35,11 @@ from minik8s.apimachinery.cel.values import (
 )
 from minik8s.util.preemption import checkpoint
 
-Frame = list[Any]
-Run = Callable[[Frame], Any]
+type Frame = list[Any]
+type Run = Callable[[Frame], Any]
 
 #: A closure and its minimum cost.
-Piece = tuple[Run, int]
+type Piece = tuple[Run, int]
 
 _LIST_COST = 10
 _MAP_COST = 30

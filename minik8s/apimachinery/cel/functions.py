@@ -57,7 +57,7 @@ def _raise_invalid(*arguments: Any) -> NoReturn:
 
 
 #: An implementation, and whether it takes the cost budget.
-Implementation = tuple[Callable[..., Any], bool]
+type Implementation = tuple[Callable[..., Any], bool]
 
 
 class Dispatch(dict[tuple[type, ...], Implementation]):

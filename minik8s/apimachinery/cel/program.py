@@ -15,7 +15,7 @@ from minik8s.apimachinery.cel.types import DYN, CelType, parse_type
 from minik8s.util.preemption import checkpoint
 
 #: The types of variables by name, each a ``CelType`` or written as in a signature, such as ``list<string>``.
-Variables = Mapping[str, CelType | str]
+type Variables = Mapping[str, CelType | str]
 
 
 def check(expression: str, variables: Variables, dialect: Dialect = Dialect.BASE, *, stored: bool = False) -> Node:

@@ -91,7 +91,7 @@ def _object_type(properties: Object, name: str) -> CelType:
 
 # --- values --------------------------------------------------------------------------------------------------------
 
-View = Callable[[Any], Any]
+type View = Callable[[Any], Any]
 
 
 def view(schema: Object, *, hides: bool = True, is_dynamic: bool = False) -> View | None:

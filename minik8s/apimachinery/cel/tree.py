@@ -132,7 +132,7 @@ class Comprehension(_Located):
     result: Node
 
 
-Node = Constant | Variable | Select | Call | ListOf | MapOf | StructOf | Comprehension
+type Node = Constant | Variable | Select | Call | ListOf | MapOf | StructOf | Comprehension
 
 
 def children(node: Node) -> list[Node]:

@@ -4,7 +4,7 @@ import operator
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Final
+from typing import Final, override
 
 from minik8s.apimachinery.cel.errors import CompileError
 
@@ -29,6 +29,7 @@ class CelType:
     has_variables: bool = field(default=False, compare=False)
     """Whether there is a type variable anywhere in the parameters."""
 
+    @override
     def __str__(self) -> str:
         return f"{self.name}({', '.join(map(str, self.parameters))})" if self.parameters else self.name
 

@@ -8,7 +8,7 @@ import math
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
-from typing import Any
+from typing import Any, override
 
 import orjson
 
@@ -70,9 +70,11 @@ class Type:
     def __init__(self, name: str) -> None:
         self.name = name
 
+    @override
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Type) and other.name == self.name
 
+    @override
     def __hash__(self) -> int:
         return hash(self.name)
 
@@ -161,6 +163,7 @@ class EscapedFields(PartlyHidden):
             raise KeyError(key)
         return self[unescape(key)]
 
+    @override
     def __contains__(self, key: object) -> bool:
         has = super().__contains__
         return has(key) or (isinstance(key, str) and len(key) <= _MAX_ESCAPED_LENGTH and has(unescape(key)))

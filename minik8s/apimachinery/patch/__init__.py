@@ -11,7 +11,7 @@ MERGE_PATCH = "application/merge-patch+json"
 STRATEGIC_MERGE_PATCH = "application/strategic-merge-patch+json"
 APPLY_PATCH = "application/apply-patch+yaml"
 
-Json = Any
+type Json = Any
 
 
 class PatchError(Exception):

@@ -13,7 +13,7 @@ from minik8s.apimachinery.patch.strategic import below, element_schema, field_of
 from minik8s.apimachinery.schema.definitions import Field, Schema
 from minik8s.util.formats import jsonvalue
 
-Map = dict[str, Json]
+type Map = dict[str, Json]
 
 
 def three_way(last: Map, modified: Map, live: Map, schema: Schema) -> Map:

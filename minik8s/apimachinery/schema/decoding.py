@@ -12,7 +12,7 @@ of a list or map. ``checkpoint()`` lets the API server suspend a long decode whi
 """
 
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, override
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.schema import formats
@@ -59,6 +59,7 @@ class _Mismatch(Exception):
         kinds = {"string": "string", "boolean": "bool", "number": "float64"}
         return f"unrecognized type: {kinds.get(self.kind, self.go)}"
 
+    @override
     def __str__(self) -> str:
         if not self.path:
             return f"json: cannot unmarshal {self.value} into Go value of type {self.go}"

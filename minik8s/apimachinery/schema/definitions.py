@@ -9,7 +9,7 @@ import zlib
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, cast, override
 
 from minik8s.apimachinery.resources import Resource
 
@@ -53,6 +53,7 @@ class Schema:
         self.bits = 64
         self.off: Sequence[str] = ()
 
+    @override
     def __repr__(self) -> str:
         return f"<Schema {self.name or self.go or self.kind}>"
 
@@ -78,6 +79,7 @@ class Field:
         # Values of exactly this Python type need no decoding; None if every value does.
         self.exact: type | None = {"string": str, "boolean": bool}.get(schema.kind)
 
+    @override
     def __repr__(self) -> str:
         return f"<Field {self.name}: {self.schema!r}>"
 

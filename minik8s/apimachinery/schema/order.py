@@ -5,7 +5,7 @@ import re
 from typing import Any
 
 #: Maps each key of a JSON object to the index of its first and last occurrence, and its value.
-_Members = dict[str, tuple[int, int, Any]]
+type _Members = dict[str, tuple[int, int, Any]]
 _MAX_INDEX_DIGITS = 9
 _SEPARATOR = re.compile(r"[.\[\]]")
 

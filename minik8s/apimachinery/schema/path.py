@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from itertools import islice
+from typing import override
 
 #: Upstream's decoder reports at most this many unknown and duplicate fields.
 _MAX_PATHS = 100
@@ -38,6 +39,7 @@ class Path:
             yield f"[{current._step}]" if isinstance(current._step, int | _Key) else f".{current._step}"  # noqa: SLF001
             current = current._parent  # noqa: SLF001
 
+    @override
     def __str__(self) -> str:
         return "".join(reversed(list(self._steps()))).removeprefix(".")
 

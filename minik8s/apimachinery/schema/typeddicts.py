@@ -71,7 +71,7 @@ class StatusWithConditions(TypedDict, total=False):
 """
 
 #: By class name, the annotation of each field.
-_Classes = dict[str, dict[str, str]]
+type _Classes = dict[str, dict[str, str]]
 
 
 def render() -> str:

@@ -44,7 +44,7 @@ _LOCK_KEY = base64.b64encode(b"/minik8s/settings-turn").decode()
 TURN_SECONDS = 100
 
 #: Setting -> its value, None if it is not set. Each component's flags are a setting, ``flags.COMPONENT``.
-Shared = dict[str, Any]
+type Shared = dict[str, Any]
 
 
 class StoreUnavailable(ClusterError):

@@ -3,7 +3,7 @@
 import asyncio
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state.home import Home
@@ -27,6 +27,7 @@ class InjectedFault(NamedTuple):
     name: str
     what: str
 
+    @override
     def __str__(self) -> str:
         target = "/".join(filter(None, (self.namespace, self.name)))
         text = f"{self.seconds:7.2f} s  {self.fault:8} {self.client}: {self.verb} {self.kind} {target}: {self.what}"

@@ -26,7 +26,7 @@ _COPIES = "@flag-files@"
 _COPY_PATH = re.compile(rb"""/[^"':\n]*?/flag-files/([0-9a-f]{16}(?:\.[\w-]+)?)""")
 
 #: A flag or a dotted field that names a file -> the fields of that file that name further ones.
-_Fields = dict[str, "_Fields"]
+type _Fields = dict[str, _Fields]
 
 
 def _files(names: str, fields: _Fields | None = None) -> _Fields:

@@ -5,6 +5,7 @@ It runs a kubelet and a proxy in the host's own network namespace, and optionall
 """
 
 from dataclasses import replace
+from typing import override
 
 from minik8s.cluster.planning import addons, apibalancer, federation, overrides
 from minik8s.cluster.planning.overrides import agent_process, expose_members
@@ -20,19 +21,24 @@ class JoinedNodeSpec(Spec):
     """The spec as a joined host sees it: addresses come from its ``joined`` settings."""
 
     @property
+    @override
     def cluster_cidr(self) -> str:
         return self.joined.cluster_cidr
 
     @property
+    @override
     def dns_address(self) -> str:
         return self.joined.dns_address
 
+    @override
     def node_address(self, node: str) -> str:
         return self.joined.node_address
 
+    @override
     def namespace(self, node: str) -> str:
         return ""
 
+    @override
     def api_url(self, number: int = 0, *, host: str = "") -> str:
         return self.joined.server
 
@@ -52,16 +58,20 @@ class JoinedControlPlaneSpec(JoinedNodeSpec):
     """
 
     @property
+    @override
     def members(self) -> list[str]:
         return self.store.members
 
     @property
+    @override
     def host_address(self) -> str:
         return self.joined.address
 
+    @override
     def api_url(self, number: int = 0, *, host: str = "127.0.0.1") -> str:
         return Spec.api_url(self, number, host=host)
 
+    @override
     def plan(self, home: Home) -> Plan:
         host_plan = cluster_plan(self, home)
         expose_members(host_plan, self, self.host_address, self.joined.earlier_members)

@@ -19,7 +19,7 @@ _IN_PODS = ("etcd", "apiserver", "scheduler", "controllers", "proxy")
 _LISTS = ("enable-admission-plugins", "feature-gates", "runtime-config")
 
 #: Flags by name, without the dashes.
-Flags = dict[str, str]
+type Flags = dict[str, str]
 
 
 def control_plane(spec: Spec) -> str:

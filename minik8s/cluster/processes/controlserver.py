@@ -31,7 +31,7 @@ from minik8s.util.host import system
 _REQUEST_TIMEOUT = 20.0
 
 #: Sends one line of a reply.
-Report = Callable[[dict[str, Any]], None]
+type Report = Callable[[dict[str, Any]], None]
 
 
 class Supervisor(Protocol):

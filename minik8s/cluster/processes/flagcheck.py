@@ -18,7 +18,7 @@ _NAME = re.compile(r"^  (?:-\w+(?: \S+)?, )?--([a-z][a-z0-9-]*)", re.MULTILINE)
 _UNSUPPORTED = re.compile(r"argument --(?P<name>[\w-]+): (?P<why>not supported: .*)")
 
 #: The flags of a component, for the whole cluster or for one node.
-FlagSets = list[tuple[str, dict[str, str]]]
+type FlagSets = list[tuple[str, dict[str, str]]]
 
 
 class _InvalidFlags(ClusterError):

@@ -11,7 +11,7 @@ its keys never change. Only the second half of this module knows them.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, NamedTuple, dataclass_transform
+from typing import Any, NamedTuple, dataclass_transform, override
 
 from minik8s.api import proxymodes
 from minik8s.cluster import ClusterError
@@ -43,10 +43,12 @@ class _Sparse:
         for name, value in given.items():
             setattr(self, name, value)
 
+    @override
     def __setattr__(self, name: str, value: object) -> None:
         getattr(type(self), name)  # raises for a misspelt name, which would be stored
         vars(self)[name] = value
 
+    @override
     def __delattr__(self, name: str) -> None:
         vars(self).pop(name, None)
 
@@ -57,9 +59,11 @@ class _Sparse:
     def __bool__(self) -> bool:
         return bool(vars(self))
 
+    @override
     def __eq__(self, other: object) -> bool:
         return type(other) is type(self) and vars(self) == vars(other)
 
+    @override
     def __repr__(self) -> str:
         return f"{type(self).__name__}({', '.join(f'{name}={value!r}' for name, value in vars(self).items())})"
 

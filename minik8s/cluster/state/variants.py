@@ -8,7 +8,7 @@ import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_network
-from typing import Any, ClassVar, TypedDict
+from typing import Any, ClassVar, TypedDict, override
 
 from minik8s.cluster import ClusterError
 
@@ -124,7 +124,7 @@ class JoinedControlPlane(Joined):
         return "" if self.votes else self.joined_through
 
 
-Role = Standalone | Origin | Worker | JoinedControlPlane
+type Role = Standalone | Origin | Worker | JoinedControlPlane
 
 
 class OwnStore:
@@ -155,7 +155,7 @@ class ExternalStore:
         return str(self.flags["etcd_servers"]).split(",")
 
 
-Store = OwnStore | ExternalStore
+type Store = OwnStore | ExternalStore
 
 
 class _Layout:
@@ -201,29 +201,35 @@ class Compose(_Layout):
         super().__init__(flags)
         self.variables = variables
 
+    @override
     def networks(self) -> dict[str, str]:
         return {f"{self.variables['MK8S_SUBNET_PREFIX']}.0/24": "the containers' network"}
 
+    @override
     def default_service_cidr(self) -> str | None:
         return os.environ.get("MK8S_SERVICE_CIDR") or None
 
+    @override
     def check_service_cidr(self, cidr: str) -> None:
         if ip_network(cidr).prefixlen > 24:
             raise ClusterError(f"--provider compose needs a Service range of at least a /24, not {cidr}")
 
+    @override
     def set_service_cidr(self, cidr: str) -> None:
         self.variables["MK8S_SERVICE_CIDR"] = cidr
 
 
-Layout = Processes | Kubeadm | Compose
+type Layout = Processes | Kubeadm | Compose
 
 
 class _Network:
     """A network has no data, so two of a kind are equal."""
 
+    @override
     def __eq__(self, other: object) -> bool:
         return type(other) is type(self)
 
+    @override
     def __repr__(self) -> str:
         return f"{type(self).__name__}()"
 
@@ -264,7 +270,7 @@ class ComposeNetwork(_Unbridged):
     """The components are containers on a network of Docker's."""
 
 
-Network = HostBridge | Rootless | SharedNetwork | MachineNetwork | ComposeNetwork
+type Network = HostBridge | Rootless | SharedNetwork | MachineNetwork | ComposeNetwork
 
 
 def best_network(*, has_namespaces: bool, has_root: bool) -> Network:

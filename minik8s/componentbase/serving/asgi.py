@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Any, override
 
 import uvicorn.server
 
@@ -11,15 +11,18 @@ from minik8s.net.httprequest import Headers
 
 
 class _Protocol(Protocol):
+    @override
     def connection_made(self, transport: Any) -> None:
         """Limit the wait for the first request. uvicorn's idle timer starts only after a response."""
         super().connection_made(transport)
         self._first_request = self.loop.call_later(self.timeout_keep_alive, transport.close)
 
+    @override
     def on_headers_complete(self) -> None:
         self._first_request.cancel()
         super().on_headers_complete()
 
+    @override
     def connection_lost(self, exc: Exception | None) -> None:
         self._first_request.cancel()
         super().connection_lost(exc)

@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import re
 import ssl
-from typing import Any
+from typing import Any, override
 from urllib.parse import unquote
 
 import httptools
@@ -87,6 +87,7 @@ class Protocol(HttpToolsProtocol):
         """Return the subject of the client's certificate, as :func:`tls.subject` does."""
         return tls.subject(self.transport)
 
+    @override
     def connection_lost(self, exc: Exception | None) -> None:
         """Break the reference cycles, so that the TLS buffers are freed now and not by a later collection."""
         super().connection_lost(exc)
@@ -96,11 +97,13 @@ class Protocol(HttpToolsProtocol):
         self.cycle = None  # type: ignore[assignment]
         self.scope = None  # type: ignore[assignment]
 
+    @override
     def on_message_begin(self) -> None:
         super().on_message_begin()
         self._expects_request_line = False
         self.scope["connection"] = self  # type: ignore[typeddict-unknown-key]
 
+    @override
     def on_headers_complete(self) -> None:
         # `_pending` is only an estimate: it may include body bytes, and omits bytes received with the end of the
         # previous request.
@@ -125,15 +128,18 @@ class Protocol(HttpToolsProtocol):
         self.scope["raw_path"] = raw_path
         self.scope["query_string"] = query
 
+    @override
     def on_body(self, body: bytes) -> None:
         self._pending = 0
         super().on_body(body)
 
+    @override
     def on_message_complete(self) -> None:
         self._pending = 0
         self._expects_request_line = True
         super().on_message_complete()
 
+    @override
     def data_received(self, data: bytes) -> None:  # type: ignore[override]  # a transport passes only bytes
         if self._refused:
             return
@@ -240,6 +246,7 @@ class Server(uvicorn.server.Server):
         self._stop = asyncio.Event()
         self.capture_signals = contextlib.nullcontext  # type: ignore[method-assign,assignment]  # the process's own
 
+    @override
     async def main_loop(self) -> None:
         await self._stop.wait()
 

@@ -1,5 +1,6 @@
 """Hands span documents to the OpenTelemetry SDK, which is optional. Get an exporter from ``otlp.exporter``."""
 
+import itertools
 import os
 from collections.abc import Iterable
 from importlib import import_module
@@ -30,7 +31,7 @@ class SdkExporter:
 
     def export(self, documents: list[Document]) -> bool:
         spans = [self._readable_span(document) for document in documents]
-        batches = (spans[first : first + _BATCH] for first in range(0, len(spans), _BATCH))
+        batches = itertools.batched(spans, _BATCH, strict=False)
         return all(self._exporter.export(batch) is SpanExportResult.SUCCESS for batch in batches)
 
     def submit(self, documents: Iterable[Document]) -> None:

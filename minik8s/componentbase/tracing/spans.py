@@ -18,7 +18,7 @@ from minik8s.componentbase.tracing import tracehooks
 from minik8s.util.errors import error_text
 
 #: A finished span as JSON: see ``Span.document``.
-Document = dict[str, Any]
+type Document = dict[str, Any]
 
 #: How long after a request its consequences still join its trace, in seconds. This ends endless retry loops.
 TRACE_SECONDS = 600

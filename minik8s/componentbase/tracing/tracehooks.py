@@ -31,7 +31,7 @@ if TYPE_CHECKING:
         def end(self, at: int | None = ...) -> None: ...
         def continued(self) -> AbstractContextManager[object]: ...
 
-    Scope = AbstractContextManager[OpenSpan | None]
+    type Scope = AbstractContextManager[OpenSpan | None]
 
 #: The innermost span of this task. It may have ended: tasks and timers inherit the context that created them.
 current: ContextVar[OpenSpan | None] = ContextVar("span", default=None)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
+from typing import override
 
 from minik8s.apimachinery import meta, resources
 from minik8s.apimachinery.meta import Object
@@ -84,6 +85,7 @@ class Refusal(Vertex):
             ("allowed", user, str(attributes)), lambda r: r.is_allowed(user, groups, attributes), None
         )
 
+    @override
     def edges(self) -> list[Edge]:
         return self.to(bindings_for(self.facts, self.account)) if self.persists else []
 
@@ -105,12 +107,14 @@ class Role(Vertex):
         bindings = [*self.facts.all("RoleBinding", self.namespace), *self.facts.all("ClusterRoleBinding")]
         return [binding for binding in bindings if role_of(binding) == self.ref]
 
+    @override
     def edges(self) -> list[Edge]:
         if not self.is_asked_about:
             return []
         local = self.facts.all("RoleBinding", self.namespace) if self.namespace else []
         return self.to(self.bindings or local, Relation.BESIDE)
 
+    @override
     def summary(self) -> str:
         return f"has {wording.count(len(self.obj.get('rules') or ()), 'rule')}"
 
@@ -121,15 +125,18 @@ class Binding(Vertex):
     kinds = "RoleBinding ClusterRoleBinding"
     checked = "the roles and service accounts of bindings"
 
+    @override
     def links(self) -> list[Link]:
         accounts = [] if is_built_in(self.obj) else list(accounts_of(self.obj))[:FAN_OUT]
         return [Link(ref, "it grants its role to", f"subjects[{index}]", is_vital=False) for index, ref in accounts]
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from self.to([] if is_built_in(self.obj) else [self.facts.get(role_of(self.obj))])
         if self.is_asked_about and self.namespace:
             yield from self.to_pods(self.facts.all("Pod", self.namespace), Relation.USED_BY)
 
+    @override
     def summary(self) -> str:
         return f"grants {role_of(self.obj)} to {wording.count(len(self.obj.get('subjects') or ()), 'subject')}"
 
@@ -139,16 +146,19 @@ class Account(Vertex):
 
     kinds = "ServiceAccount"
 
+    @override
     def links(self) -> list[Link]:
         refs = [Ref("Secret", each.get("name", ""), self.namespace) for each in self.obj.get("imagePullSecrets") or ()]
         return [Link(ref, "imagePullSecrets names", "imagePullSecrets", is_vital=False) for ref in refs]
 
+    @override
     def edges(self) -> Iterator[Edge]:
         if self.is_asked_about:
             yield from self.to(bindings_for(self.facts, self.ref), Relation.BESIDE)
             pods = [pod for pod in self.facts.all("Pod", self.namespace) if account_of(pod) == self.ref]
             yield from self.to_pods(pods, Relation.USED_BY)
 
+    @override
     def summary(self) -> str:
         own = [each for each in bindings_for(self.facts, self.ref) if self.ref in dict(accounts_of(each)).values()]
         return f"is bound to {wording.some(map(role_of, own)) or 'no role'}"
@@ -161,6 +171,7 @@ class Callee(Vertex):
     config: Object
     field: str
 
+    @override
     def links(self) -> Iterator[Link]:
         if service := self.config.get("service"):
             yield Link(
@@ -172,6 +183,7 @@ class Callee(Vertex):
         """That Service."""
         return next((self.facts.get(link.ref) for link in self.links()), None)
 
+    @override
     def edges(self) -> list[Edge]:
         if self.config.get("url"):
             self.facts.skip(f"whether {self.config['url']} answers")
@@ -244,9 +256,11 @@ class Webhooks(Vertex):
         """Its webhooks."""
         return [Webhook.at(self.facts, self.obj, index) for index in range(len(self.obj.get("webhooks") or ()))]
 
+    @override
     def edges(self) -> list[Edge]:
         return list(map(Edge, self.hooks[:FAN_OUT]))
 
+    @override
     def summary(self) -> str:
         return f"has {wording.count(len(self.hooks), 'webhook')}"
 
@@ -275,6 +289,7 @@ class PolicyBinding(Vertex):
     kinds = "ValidatingAdmissionPolicyBinding MutatingAdmissionPolicyBinding"
     checked = "the policies and parameters of admission policy bindings"
 
+    @override
     def links(self) -> Iterator[Link]:
         policy = Ref(self.ref.kind.removesuffix("Binding"), self.spec["policyName"], api_version=self.ref.api_version)
         yield Link(policy, "policyName names", "spec.policyName")

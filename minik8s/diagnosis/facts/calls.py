@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from functools import cached_property
 from ipaddress import ip_network
+from typing import override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -132,6 +133,7 @@ class Call(Vertex):
         dns = self.facts.get(_DNS) if self.spec.get("dnsPolicy") == "None" else None
         return names.has_cluster_dns(self.obj, dns["spec"].get("clusterIP", "") if dns else "")
 
+    @override
     def edges(self) -> Iterator[Edge]:
         number = self.address.port
         port = Port(number, self.protocol or "TCP", number)
@@ -156,6 +158,7 @@ class Call(Vertex):
         elif number and self.is_certain and not (self.is_local or self.is_dangling):
             yield Edge(Direct.at(self.facts, self.obj, port, self.client, self.host))
 
+    @override
     def hops(self) -> Iterator[Hop]:
         if self.resolved:
             name, service = self.resolved

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from functools import cached_property
+from typing import override
 
 from minik8s.api import clockskew
 from minik8s.apimachinery import meta, resources
@@ -60,6 +61,7 @@ class Node(Vertex):
         skews = self.facts.read("clock skews", _clock_skews, None)
         return skews.get(self.name, "") if skews else ""
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from self.to_components(self.name, f"kubelet-{self.name}", f"proxy-{self.name}")
         staying = [pod for pod in self.drained if podspec.owner_kind(pod) not in ("DaemonSet", "Node")]
@@ -68,6 +70,7 @@ class Node(Vertex):
         yield from self.to([each.obj for each in budgets if uids & set(map(meta.uid, each.pods))], Relation.BESIDE)
         yield from self.to_pods(filter(meta.is_deleting, staying), Relation.BESIDE)
 
+    @override
     def summary(self) -> str:
         return "is Ready" if meta.condition_is_true(self.obj, "Ready") else "is NotReady"
 
@@ -76,6 +79,7 @@ class Deleted(Vertex):
     """An object of any kind that has been deleted, and is still there."""
 
     @classmethod
+    @override
     def takes(cls, facts: Facts, obj: Object) -> bool:
         return meta.is_deleting(obj)
 
@@ -106,12 +110,14 @@ class Deleted(Vertex):
             holders += self.facts.items(self.spec["names"]["kind"], version=f"{self.spec['group']}/{version}") or []
         return holders
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from self.to_components("controllers")
         yield from _to_whole(self, list(filter(meta.is_deleting, self.holders)))
         if self.is_stopping:
             yield from self.to([self.facts.get(Ref("Node", self.spec["nodeName"]))])
 
+    @override
     def summary(self) -> str:
         return "is Terminating"
 
@@ -130,6 +136,7 @@ class Other(Vertex):
         self.facts.skip(f"the spec of a {self.ref.kind}, which only its controller understands")
         return _dependents(self)
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from _to_whole(self, self.dependents or [])
         if self.is_asked_about and self.ref.kind in ("ConfigMap", "Secret"):

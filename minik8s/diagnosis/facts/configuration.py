@@ -4,7 +4,7 @@ import base64
 import posixpath
 import re
 from functools import cached_property
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -29,6 +29,7 @@ class Variable(NamedTuple):
         """Whether it comes from a Secret."""
         return self.source is not None and self.source.kind == "Secret"
 
+    @override
     def __str__(self) -> str:
         return f"variable {self.name}" + (f" (key {self.key} of {self.source})" if self.source else "")
 

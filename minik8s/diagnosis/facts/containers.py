@@ -4,6 +4,7 @@ import enum
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
+from typing import override
 
 from minik8s.api import endedby
 from minik8s.api.endedby import EndedBy
@@ -85,6 +86,7 @@ class Container(Vertex):
         #: None if the kubelet has no record, as upstream's never has. Only then do the rules infer who ended it.
         self.ended_by = endedby.recorded(obj, name, self.ended.get("containerID", ""))
 
+    @override
     def field_path(self, name: str) -> str:
         """Return the path of one of its fields in the pod, or in the template that the pod is made from."""
         kind = "initContainers" if self.is_init else "containers"
@@ -307,6 +309,7 @@ class Container(Vertex):
         """Return the last of :attr:`lines` that has a pattern, in any case; or an empty string."""
         return next(filter(re.compile(pattern, re.IGNORECASE).search, reversed(self.lines)), "")
 
+    @override
     def is_incidental(self, line: str) -> bool:
         return logs.is_incidental(line, self.records)
 
@@ -431,6 +434,7 @@ class Container(Vertex):
         """Return the containers of the first of some pods, which stands for the rest."""
         return [Container.at(facts, pod, spec["name"]) for pod in pods[:1] for spec in pod["spec"]["containers"]]
 
+    @override
     def edges(self) -> Iterator[Edge]:
         if not (self.is_running or self.has_exited):
             return

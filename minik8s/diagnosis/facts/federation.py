@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from functools import cached_property
+from typing import override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -37,6 +38,7 @@ class Federated(Vertex):
     checked = "the ResourceBindings of federated objects, and their copies in each member"
 
     @classmethod
+    @override
     def takes(cls, facts: Facts, obj: Object) -> bool:
         if facts.cluster or not meta.namespace(obj) or obj["kind"] in ("Pod", "ReplicaSet") or meta.is_deleting(obj):
             return False
@@ -95,12 +97,14 @@ class Federated(Vertex):
         self.facts.members.append(member)
         return member
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from self.to_components("federation")
         if not self.is_readable:
             self.facts.skip("its copies in the members: its ResourceBinding is unreadable")
         yield from (Edge(copy) for name in self.reports if (copy := self.copy_in(name)))
 
+    @override
     def summary(self) -> str:
         state = workloads.summary(self.obj) if self.ref.kind in _COUNTED else "exists"
         if not self.binding:

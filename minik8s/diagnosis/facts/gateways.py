@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from functools import cached_property
+from typing import override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -29,9 +30,11 @@ class Certificate(Vertex):
         self.field = field
         self.typed = typed
 
+    @override
     def links(self) -> list[Link]:
         return [Link(self.secret, "its certificate is", self.field, "certificate")]
 
+    @override
     def hops(self) -> Iterator[Hop]:
         if self.facts.get(self.secret):
             hosts = wording.some(filter(None, self.hosts)) or "its names"
@@ -72,9 +75,11 @@ class Forward(Vertex):
         records = (record for server in Container.of_first(self.facts, pods) for record in server.records)
         return [record for record in records if record.status and self.route.has_path(record.path)]
 
+    @override
     def links(self) -> list[Link]:
         return [Link(self.backend.service, f"{self.route} goes to", self.route.field, "route")]
 
+    @override
     def edges(self) -> list[Edge]:
         if not self.service:
             return []
@@ -83,6 +88,7 @@ class Forward(Vertex):
         number, protocol = self.port[:2] if self.port else (0, "")
         return network.connections(self.facts, self.service, number, self.client, protocol=protocol)
 
+    @override
     def hops(self) -> Iterator[Hop]:
         goes = f"{self.route} goes to port {self.backend.port} of {self.backend.service}"
         yield Hop("route", self.ref, "ok", f"{self.ref}: {goes}")
@@ -149,6 +155,7 @@ class Ingress(Router):
         stands_in = is_unclaimed and routing.class_name(self.obj) in routing.STAND_INS and bool(self.addresses)
         return stands_in or self.controller in routing.CONTROLLERS
 
+    @override
     def edges(self) -> Iterator[Edge]:
         ruled = [rule.get("host", "") for rule in self.spec.get("rules") or ()]
         for index, entry in enumerate(self.spec.get("tls") or ()):
@@ -162,6 +169,7 @@ class Ingress(Router):
         address = next((each for each in self.addresses[:1] if names.is_ip(each) and not names.is_local(each)), "")
         yield from self.forwards(self.built_in("the ingress controller", address) if self.is_ours else ANYBODY)
 
+    @override
     def summary(self) -> str:
         return f"is served at {', '.join(self.addresses)}" if self.addresses else "has no address"
 
@@ -172,6 +180,7 @@ class HTTPRoute(Router):
     kinds = "HTTPRoute"
     checked = "the Gateways, conditions and backends of HTTPRoutes"
 
+    @override
     def links(self) -> list[Link]:
         named = [each for each in self.spec.get("parentRefs") or () if each.get("kind", "Gateway") == "Gateway"]
         refs = [ref_to("Gateway", each["name"], each.get("namespace") or self.namespace) for each in named]
@@ -187,6 +196,7 @@ class HTTPRoute(Router):
         """Where it is served."""
         return [each["value"] for gateway in self.gateways for each in gateway.status.get("addresses") or ()]
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from self.to(gateway.obj for gateway in self.gateways)
         classes = [gateway.gateway_class for gateway in self.gateways]
@@ -206,6 +216,7 @@ class Gateway(Vertex):
         """Its class."""
         return self.facts.get(self.links()[0].ref)
 
+    @override
     def links(self) -> list[Link]:
         ref = ref_to("GatewayClass", self.spec["gatewayClassName"])
         return [Link(ref, "gatewayClassName names", "spec.gatewayClassName", "route")]
@@ -218,6 +229,7 @@ class Gateway(Vertex):
                 field = f"spec.listeners[{index}].tls.certificateRefs"
                 yield Edge(Certificate.at(self.facts, self.obj, secret, (host,), field, True))
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from self.to_components("ingress")
         for index, listener in enumerate(self.spec.get("listeners") or ()):

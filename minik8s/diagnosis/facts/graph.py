@@ -3,7 +3,7 @@
 import enum
 from collections.abc import Iterable, Iterator
 from functools import cached_property
-from typing import Any, ClassVar, NamedTuple, Self
+from typing import Any, ClassVar, NamedTuple, Self, override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -67,6 +67,7 @@ class Vertex:
     #: Whether it stands for a whole object.
     is_whole = False
 
+    @override
     def __init_subclass__(cls) -> None:
         for kind in vars(cls).get("kinds", "").split():
             _BY_KIND[version_of(kind).rpartition("/")[0], kind] = cls
@@ -208,6 +209,7 @@ class Component(Vertex):
         lease = self.facts.read(("lease", ref), lambda reader: type(reader)(reader.client).get(ref), None)
         return (lease or {}).get("spec") or {}
 
+    @override
     def summary(self) -> str:
         return f"is {self.state}"
 

@@ -2,7 +2,7 @@
 
 import difflib
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -41,6 +41,7 @@ class NearMiss(NamedTuple):
     pod: Object
     difference: str
 
+    @override
     def __str__(self) -> str:
         return f"pod/{meta.name(self.pod)} has {self.difference}"
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_address
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -59,6 +59,7 @@ class Address(NamedTuple):
     #: The variable that holds it, if any.
     variable: str = ""
 
+    @override
     def __str__(self) -> str:
         return f"{self.host}:{self.port}" if self.port else self.host
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from functools import cached_property
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, override
 
 from minik8s.api.policies import standins
 from minik8s.apimachinery import meta
@@ -114,6 +114,7 @@ class Backends(Vertex):
         is_bare = self.pods == [] and not self.intended
         return self.facts.all("Pod", self.namespace, selector_text(self.obj)) if is_bare else []
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from self.to_pods(pod for pod in self.pods or self.ended if not (self.serving and meta.is_deleting(pod)))
         yield from self.to(self.intended)
@@ -134,6 +135,7 @@ class Port(NamedTuple):
         """Return the path of one of the entry's fields."""
         return "" if self.entry is None else f"spec.ports[{self.entry}].{name}"
 
+    @override
     def __str__(self) -> str:
         return f"{self.number}/{self.protocol}"
 
@@ -249,6 +251,7 @@ class Flow(Vertex):
         """The first pod that is known not to accept the packets."""
         return next((each for each in self.listeners if not each.why_unknown and not each.accepts), None)
 
+    @override
     def hops(self) -> Iterator[Hop]:
         for direction, verdict in self.verdicts.items():
             yield Hop(direction, verdict.ref, verdict.state, verdict.message)
@@ -288,11 +291,13 @@ class Direct(Flow):
         super().__init__(facts, obj, port, client, True)
         self.outside = outside
 
+    @override
     def targets(self) -> list[policies.Connection]:
         outside = Peer(self.outside, self.outside if names.is_ip(self.outside) else "")
         server = outside if self.outside else Peer.for_pod(self.obj)
         return [policies.Connection(self.client, server, self.port.number, self.port.protocol)]
 
+    @override
     def edges(self) -> list[Edge]:
         return [] if self.outside else self.to([self.obj])
 
@@ -342,6 +347,7 @@ class Connection(Flow):
                     endpoints.append(Endpoint(entry["addresses"][0], number, pod, entry.get("nodeName", "")))
         return endpoints
 
+    @override
     def targets(self) -> list[policies.Connection]:
         serving = self.backends.serving
         sample = podspec.one_of_each(serving)[:FAN_OUT]
@@ -354,9 +360,11 @@ class Connection(Flow):
         peers = peers or [(Peer(f"{each.ip} (behind {self.ref})", each.ip), each) for each in self.ready[:1]]
         return [policies.Connection(self.client, peer, each.port, self.port.protocol) for peer, each in peers]
 
+    @override
     def edges(self) -> list[Edge]:
         return [Edge(self.backends)]
 
+    @override
     def hops(self) -> Iterator[Hop]:
         reach = f"nodePort {self.port.node_port}" if self.port.node_port else "inside the cluster only"
         route = f"goes to targetPort {self.port.target} ({reach})"
@@ -392,14 +400,17 @@ class Alias(Vertex):
         self.wanted = next(reversed(names.candidates(self.host, self.namespace)), None)
         self.is_complete = "svc" in self.host.split(".")[2:-1]
 
+    @override
     def links(self) -> Iterator[Link]:
         if self.wanted and self.is_complete:
             yield Link(self.wanted.ref, "externalName points at", "spec.externalName", "dns")
 
+    @override
     def edges(self) -> Iterator[Edge]:
         for service in filter(None, (self.facts.get(link.ref) for link in self.links())):
             yield from connections(self.facts, service, self.number, self.client, is_felt=self.is_felt)
 
+    @override
     def hops(self) -> Iterator[Hop]:
         if self.is_complete:
             yield Hop("dns", self.ref, "ok", f"{self.ref} is an alias for {self.host}")
@@ -413,6 +424,7 @@ class Service(Vertex):
     kinds = "Service"
     is_on_path = True
 
+    @override
     def edges(self) -> Iterator[Edge]:
         if self.is_shipped and is_headless(self.obj) and len(ports_of(self.obj)) > 1:
             # No proxy uses these ports, and charts list those of parts that are switched off.
@@ -432,6 +444,7 @@ class Service(Vertex):
     def _may_be_called_by(self, pod: Object) -> bool:
         return meta.namespace(pod) == self.namespace or f"{self.name}.{self.namespace}" in str(pod["spec"])
 
+    @override
     def summary(self) -> str:
         if is_node_dns(self.obj):
             return "is answered by the proxy of each node, and needs no endpoints"
@@ -454,12 +467,15 @@ class Endpoints(Vertex):
         name = self.name if self.ref.kind == "Endpoints" else meta.labels(self.obj).get(SERVICE_LABEL, "")
         return Ref("Service", name, self.namespace)
 
+    @override
     def links(self) -> list[Link]:
         return [Link(self.service, "it belongs to")]
 
+    @override
     def edges(self) -> list[Edge]:
         return self.to([self.facts.get(self.service)])
 
+    @override
     def summary(self) -> str:
         return f"belongs to {self.service}" if self.service.name else "exists"
 
@@ -470,12 +486,14 @@ class NetworkPolicy(Vertex):
     kinds = "NetworkPolicy"
     checked = "the selectors of NetworkPolicies"
 
+    @override
     def edges(self) -> Iterator[Edge]:
         if self.is_asked_about:
             yield from self.to_pods(filter(podspec.is_active, self.facts.all("Pod", self.namespace)), Relation.USED_BY)
             for kind in ("Service", "Ingress"):
                 yield from self.to(self.facts.all(kind, self.namespace), Relation.USED_BY)
 
+    @override
     def summary(self) -> str:
         pods = [pod for pod in self.facts.all("Pod", self.namespace) if podspec.is_active(pod)]
         count = wording.count(sum(policies.selects(self.obj, pod) for pod in pods), "pod")

@@ -3,6 +3,7 @@
 import enum
 from collections.abc import Iterator
 from functools import cached_property
+from typing import override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -132,6 +133,7 @@ class Pod(Vertex):
             name = entry.get("resourceClaimName") or entry.get("resourceClaimTemplateName", "")
             yield ref_to(kind, name, self.namespace)
 
+    @override
     def links(self) -> Iterator[Link]:
         if not podspec.is_active(self.obj):
             return
@@ -146,6 +148,7 @@ class Pod(Vertex):
             service = Ref("Service", self.spec["subdomain"], self.namespace)
             yield Link(service, "it has no DNS name: its subdomain needs", "spec.subdomain", is_vital=False)
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from map(Edge, self.containers)
         yield from self.to_components(f"kubelet-{self.node}", self.node)
@@ -163,6 +166,7 @@ class Pod(Vertex):
         if self.is_asked_about:
             yield from network.services_in_front(self, meta.labels(self.obj))
 
+    @override
     def summary(self) -> str:
         phase = self.status.get("phase", "Pending")
         if phase == "Running":

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Iterator
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 from minik8s.api import endedby, volumes
 from minik8s.api.pod import is_terminal
@@ -155,6 +155,7 @@ class Change(NamedTuple):
     before: str
     after: str
 
+    @override
     def __str__(self) -> str:
         if re.search(r"env\[.*\]\.value$", self.field) and CREDENTIAL.search(self.field.removesuffix("].value")):
             return f"{self.field} has another value"

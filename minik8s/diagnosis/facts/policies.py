@@ -5,7 +5,7 @@ The proxy compiles the same semantics into address ranges (:mod:`proxy.policies.
 
 from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_address, ip_network
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.api.policies import standins
 from minik8s.apimachinery import meta
@@ -21,7 +21,7 @@ DNS_PORT = 53
 _PEERS = {INGRESS: "from", EGRESS: "to"}
 _NAME_LABEL = "kubernetes.io/metadata.name"
 #: The labels of each namespace, by its name.
-Namespaces = Mapping[str, Mapping[str, str]]
+type Namespaces = Mapping[str, Mapping[str, str]]
 
 
 class Peer(NamedTuple):
@@ -35,6 +35,7 @@ class Peer(NamedTuple):
     pod: Object | None = None
     stand_ins: tuple[standins.StandIn, ...] = ()
 
+    @override
     def __hash__(self) -> int:
         return hash((self.name, self.ip))
 

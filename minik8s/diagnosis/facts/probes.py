@@ -1,6 +1,7 @@
 """The facts about a failing probe."""
 
 import re
+from typing import override
 
 from minik8s.apimachinery.meta import Object
 
@@ -26,6 +27,7 @@ class Probe:
         """Return the path of a field of its handler, within the container."""
         return f"{self.kind}Probe.{self.handler}.{name}"
 
+    @override
     def __str__(self) -> str:
         actions = {
             "httpGet": f"GET {self.action.get('path', '/')} on port {self.action.get('port')}",

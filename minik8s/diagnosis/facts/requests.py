@@ -5,7 +5,7 @@ import re
 import socket
 from collections.abc import Iterator
 from functools import cached_property
-from typing import NamedTuple
+from typing import NamedTuple, override
 from urllib.parse import quote, unquote, urlsplit
 
 from minik8s.api import standinports
@@ -54,6 +54,7 @@ class Url(NamedTuple):
         )
         return cls(parts.scheme, parts.hostname, port, path)
 
+    @override
     def __str__(self) -> str:
         host = f"[{self.host}]" if ":" in self.host else self.host
         port = "" if self.port in (0, names.PORTS.get(self.scheme)) else f":{self.port}"
@@ -271,6 +272,7 @@ class Request(Vertex):
         gateways = router.gateways if isinstance(router, HTTPRoute) else []
         return [(gateway.obj, *pair) for gateway in gateways for pair in enumerate(gateway.spec.get("listeners") or ())]
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from [Edge(self.call)] if self.call else self.published
         if self.route:
@@ -293,6 +295,7 @@ class Lookup(Vertex):
         super().__init__(facts, obj)
         self.request = request
 
+    @override
     def hops(self) -> Iterator[Hop]:
         host = self.request.host
         address = self.request.addresses[0]
@@ -311,6 +314,7 @@ class PodRequest(Vertex):
         super().__init__(facts, obj)
         self.client = client
 
+    @override
     def edges(self) -> list[Edge]:
         sockets = self.facts.sockets(self.obj)
         listening = [] if isinstance(sockets, str) else [s.port for s in sockets.listening if s.protocol == "TCP"]
@@ -368,6 +372,7 @@ class Answer(Vertex):
         except TransportError as error:
             return str(error) or "none came"
 
+    @override
     def hops(self) -> Iterator[Hop]:
         if isinstance(self.outcome, str):
             yield Hop("request", None, "unchecked", f"the application's answer: {self.outcome}")

@@ -1,7 +1,7 @@
 """Reads the rules of Ingresses and HTTPRoutes, and matches a request to them."""
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.apimachinery import meta, patterns
 from minik8s.apimachinery.meta import Object
@@ -42,9 +42,11 @@ class Route(NamedTuple):
     conditional: bool = False
     by_characters: bool = False
 
+    @override
     def __hash__(self) -> int:
         return hash((self.field, self.host, self.path))
 
+    @override
     def __str__(self) -> str:
         return "the default backend" if self.type == "Default" else f"{self.host or '*'}{self.path}"
 

@@ -1,6 +1,7 @@
 """The facts about claims and volumes, and about claims for devices."""
 
 from collections.abc import Iterator
+from typing import override
 
 from minik8s.apimachinery import meta, quantity, selectors
 from minik8s.apimachinery.meta import Object
@@ -117,12 +118,14 @@ class Claim(Vertex):
                 lines.append(f"  it does not fit: {' and '.join(misfits)}")
         return lines
 
+    @override
     def edges(self) -> Iterator[Edge]:
         if self.phase != "Bound":
             yield from self.to_components("controllers")
         if self.is_asked_about:
             yield from self.to_pods([pod for pod in self.users if not pod["spec"].get("nodeName")], Relation.BESIDE)
 
+    @override
     def summary(self) -> str:
         volume = f" to persistentvolume/{self.spec.get('volumeName')}" if self.phase == "Bound" else ""
         return f"is {self.phase}{volume}"
@@ -140,6 +143,7 @@ class Volume(Vertex):
     kinds = "PersistentVolume"
     checked = "the phase and claim of volumes"
 
+    @override
     def edges(self) -> Iterator[Edge]:
         if self.is_asked_about and self.status.get("phase") == "Available":
             claims = [Claim.at(self.facts, claim) for claim in self.facts.all("PersistentVolumeClaim")]
@@ -152,11 +156,13 @@ class DeviceClaim(Vertex):
     kinds = "ResourceClaim ResourceClaimTemplate"
     checked = "the classes of device claims"
 
+    @override
     def links(self) -> Iterator[Link]:
         for request in ((self.spec.get("spec") or self.spec).get("devices") or {}).get("requests") or ():
             for alternative in request.get("firstAvailable") or [request.get("exactly") or request]:
                 ref = Ref("DeviceClass", alternative.get("deviceClassName", ""), api_version=self.ref.api_version)
                 yield Link(ref, f"request {request['name']} names")
 
+    @override
     def summary(self) -> str:
         return "is allocated" if self.status.get("allocation") else "exists"

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from datetime import UTC
 from functools import cached_property
+from typing import override
 
 from minik8s.apimachinery import cron, meta, selectors
 from minik8s.apimachinery.meta import Object
@@ -146,6 +147,7 @@ class Workload(Vertex):
         is_idle = self.ref.kind == "Job" and not self.status.get("active") and not self.status.get("conditions")
         return _current_refusal(self.facts.events(self.obj)) if lacks_pods or is_idle else None
 
+    @override
     def links(self) -> Iterator[Link]:
         for field, kind in (("priorityClassName", "PriorityClass"), ("runtimeClassName", "RuntimeClass")):
             if kind in (self.refusal or {}).get("message", "") and (name := self.spec["template"]["spec"].get(field)):
@@ -159,6 +161,7 @@ class Workload(Vertex):
             pods = current + [pod for pod in pods if _was_just_evicted(pod, self.facts.now)]
         yield from self.to_pods(pods)
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from self.children()
         if self.is_settled:
@@ -181,6 +184,7 @@ class Workload(Vertex):
             own = [each.obj for each in scalers if (each.target.kind, each.target.name) == (self.ref.kind, self.name)]
             yield from self.to(own, Relation.BESIDE)
 
+    @override
     def summary(self) -> str:
         return summary(self.obj)
 
@@ -196,11 +200,13 @@ class Deployment(Workload):
         return [each for each in owned(self.facts, self.obj, "ReplicaSet") if revision(each) == revision(self.obj)]
 
     @cached_property
+    @override
     def refusal(self) -> Object | None:
         condition = meta.get_condition(self.obj, "ReplicaFailure") or {}
         is_own = not self.newest and not self.is_settled and condition.get("status") == "True"
         return dict(condition) if is_own else None
 
+    @override
     def children(self) -> Iterator[Edge]:
         yield from self.to(self.newest)
         for old in owned(self.facts, self.obj, "ReplicaSet") if not self.is_settled else ():
@@ -232,6 +238,7 @@ class StatefulSet(Workload):
         """Its governing Service."""
         return Ref("Service", self.spec.get("serviceName", ""), self.namespace)
 
+    @override
     def children(self) -> Iterator[Edge]:
         yield from (edge for edge in super().children() if edge.target.obj not in self.stuck)
         yield from self.to([self.facts.get(self.service)], Relation.EXPOSED)
@@ -254,6 +261,7 @@ class Job(Workload):
         conditions = [condition for condition in self.status.get("conditions") or () if condition["status"] == "True"]
         return next((each for each in reversed(conditions) if each["type"] in ("Failed", "FailureTarget")), None)
 
+    @override
     def children(self) -> Iterator[Edge]:
         if self.status.get("active"):
             self.facts.skip("whether a running Job's program ever ends")
@@ -292,6 +300,7 @@ class CronJob(Vertex):
             stuck += [(job, changes)] if changes and is_idle and not self._is_starting(job) else []
         return stuck
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from self.to_components("controllers")
         yield from self.to([job for job in self.jobs if not (self.stuck or self._is_starting(job))][-1:])
@@ -300,6 +309,7 @@ class CronJob(Vertex):
         is_young = job["metadata"]["creationTimestamp"] > meta.format_time(self.facts.now - _STARTING_SECONDS)
         return is_young and not is_settled(job) and not (job.get("status") or {}).get("failed")
 
+    @override
     def summary(self) -> str:
         last = self.status.get("lastScheduleTime")
         return f"last started a Job at {last}" if last else "has not started a Job yet"
@@ -327,13 +337,16 @@ class Autoscaler(Vertex):
         groups = [prefixes.get(metric["type"], "") + "metrics.k8s.io" for metric in self.spec.get("metrics") or ()]
         return {group: [each for each in listed if each["spec"].get("group") == group] for group in groups}
 
+    @override
     def links(self) -> list[Link]:
         return [Link(self.target, "scaleTargetRef names", "spec.scaleTargetRef.name")]
 
+    @override
     def edges(self) -> Iterator[Edge]:
         yield from self.to_components("controllers")
         yield from self.to([self.facts.get(self.target), *(each for group in self.apis.values() for each in group)])
 
+    @override
     def summary(self) -> str:
         if wanted := self.status.get("desiredReplicas"):
             return f"wants {wording.count(wanted, 'replica')} of {self.target}"
@@ -358,10 +371,12 @@ class Budget(Vertex):
         """Whether it allows no eviction."""
         return bool(self.status.get("expectedPods")) and not self.status.get("disruptionsAllowed")
 
+    @override
     def edges(self) -> list[Edge]:
         unready = [pod for pod in self.pods if not meta.condition_is_true(pod, "Ready")]
         return self.to_pods(unready) if self.is_exhausted else []
 
+    @override
     def summary(self) -> str:
         return f"allows {wording.count(self.status.get('disruptionsAllowed', 0), 'disruption')}"
 
@@ -372,10 +387,12 @@ class Quota(Vertex):
     kinds = "ResourceQuota"
     checked = "the use of quotas"
 
+    @override
     def edges(self) -> Iterator[Edge]:
         for kind in ("ReplicaSet", "StatefulSet", "DaemonSet", "Job") if self.is_asked_about else ():
             unsettled = [each for each in self.facts.all(kind, self.namespace) if not is_settled(each)]
             yield from self.to(unsettled, Relation.USED_BY)
 
+    @override
     def summary(self) -> str:
         return f"limits {wording.some(self.spec.get('hard') or ()) or 'nothing'}"

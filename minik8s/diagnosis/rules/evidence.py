@@ -24,7 +24,7 @@ def firm_if(is_felt: object, otherwise: Weight = SUSPECT) -> Weight:
 
 
 #: How a cause is known. It is the ``evidence`` of a Finding.
-Basis = Literal["recorded", "inferred", "possible"]
+type Basis = Literal["recorded", "inferred", "possible"]
 RECORDED: Final = "recorded"
 INFERRED: Final = "inferred"
 POSSIBLE: Final = "possible"
@@ -42,7 +42,7 @@ class Evidence(NamedTuple):
     values: dict[str, Any]
 
 
-Seen = Iterator[Evidence]
+type Seen = Iterator[Evidence]
 
 
 def seen(weight: Weight = FIRM, /, **values: Any) -> Evidence:

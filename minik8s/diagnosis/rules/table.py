@@ -79,7 +79,7 @@ class Rule:
 
 
 RULES: dict[str, Rule] = {}
-_Decorator = Callable[[Rule | Callable[[Any], Seen]], Rule]
+type _Decorator = Callable[[Rule | Callable[[Any], Seen]], Rule]
 
 
 def _decorator(**changes: Any) -> _Decorator:

@@ -26,7 +26,7 @@ _NOT_FOUND = {
 }
 _EXEC_GROUP = "client.authentication.k8s.io"
 _CREDENTIALS = ("token", "tokenFile", "username", "client-certificate", "client-certificate-data")
-Verifying = Callable[[bytes], ssl.SSLContext]
+type Verifying = Callable[[bytes], ssl.SSLContext]
 
 
 class NoKubeconfig(ConfigError):

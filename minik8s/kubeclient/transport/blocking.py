@@ -8,7 +8,7 @@ import select
 import socket
 import ssl
 from collections.abc import AsyncGenerator
-from typing import Any
+from typing import Any, override
 
 import httptools
 
@@ -65,6 +65,7 @@ class _Connection(ResponseReader):
         elif not self._finish_at_eof():
             raise ConnectionBroken.closed_by_server()
 
+    @override
     def _finish(self) -> None:
         self._exchange.complete = True
         self._exchange = None
@@ -113,6 +114,7 @@ class SocketResponse(ResponseReader):
             body += self.receive()
         return Response(self.exchange.status, self.exchange.headers, body)
 
+    @override
     def _finish(self) -> None:
         self.exchange.complete = True
 
@@ -124,6 +126,7 @@ class BlockingClient(Transport):
         super().__init__(*args, proxy_url=proxy_url, **kwargs)
         self._idle: _Connection | None = None
 
+    @override
     async def _round_trip(self, request: Request, timeout: float) -> Exchange:
         connection = self._acquire()
         try:
@@ -134,6 +137,7 @@ class BlockingClient(Transport):
             self._release(connection)
         return exchange
 
+    @override
     async def _stream(
         self, request: Request, timeout: float, read_timeout: float | None
     ) -> AsyncGenerator[bytes | Response]:
@@ -151,10 +155,12 @@ class BlockingClient(Transport):
         finally:
             self._release(connection)
 
+    @override
     async def sleep(self, seconds: float) -> None:
         # Unlike time.sleep, select takes a relative timeout, so it works with a faked clock.
         select.select((), (), (), seconds)
 
+    @override
     async def close(self) -> None:
         if self._idle is not None:
             self._idle.close()

@@ -3,7 +3,7 @@
 import asyncio
 import select
 import ssl
-from typing import Any, Protocol
+from typing import Any, Protocol, override
 
 import httptools
 
@@ -86,10 +86,12 @@ class Http1Connection(ResponseReader, asyncio.Protocol):
 
     # --- the transport ------------------------------------------------------------------------------------------
 
+    @override
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
         keepalive.guard_requests(transport.get_extra_info("socket"))
 
+    @override
     def data_received(self, data: bytes) -> None:
         self.last_activity = self._pool.clock()
         try:
@@ -97,6 +99,7 @@ class Http1Connection(ResponseReader, asyncio.Protocol):
         except httptools.HttpParserError as error:
             self.abort(ConnectionBroken.malformed(error))
 
+    @override
     def connection_lost(self, exc: Exception | None) -> None:
         self.closed = True
         self._pool.forget(self)
@@ -110,11 +113,13 @@ class Http1Connection(ResponseReader, asyncio.Protocol):
 
     # --- the parser ---------------------------------------------------------------------------------------------
 
+    @override
     def on_headers_complete(self) -> None:
         super().on_headers_complete()
         if self._exchange is not None and self._exchange.streaming:
             self._exchange.wake()
 
+    @override
     def on_body(self, body: bytes) -> None:
         exchange = self._exchange
         if exchange is None:
@@ -128,6 +133,7 @@ class Http1Connection(ResponseReader, asyncio.Protocol):
                 self._paused = True
             exchange.wake()
 
+    @override
     def _finish(self) -> None:
         exchange = self._exchange
         self._exchange = None

@@ -7,7 +7,7 @@ each. ``benchmarks/httpclient.py`` compares it with httpx.
 import asyncio
 import ssl
 from collections.abc import AsyncGenerator
-from typing import Any
+from typing import Any, override
 
 from minik8s.kubeclient.transport.connection import FRESH_SECONDS, Channel, Http1Connection
 from minik8s.kubeclient.transport.wire import (
@@ -51,6 +51,7 @@ class HttpClient(Transport):
     def clock(self) -> float:
         return asyncio.get_running_loop().time()
 
+    @override
     async def _round_trip(self, request: Request, timeout: float) -> Exchange:
         async with self._in_flight:
             connection = await self._acquire()
@@ -67,6 +68,7 @@ class HttpClient(Transport):
             raise exchange.error
         return exchange
 
+    @override
     async def _stream(
         self, request: Request, timeout: float, read_timeout: float | None
     ) -> AsyncGenerator[bytes | Response]:
@@ -96,9 +98,11 @@ class HttpClient(Transport):
             if not exchange.complete:
                 connection.abort(ConnectionBroken("request abandoned"))
 
+    @override
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
+    @override
     async def close(self) -> None:
         self._closed = True
         for connection in list(self._open):

@@ -11,7 +11,7 @@ import functools
 import itertools
 import ssl
 from collections.abc import AsyncGenerator, Callable
-from typing import Any
+from typing import Any, override
 
 from minik8s.kubeclient.transport.connection import FRESH_SECONDS, HIGH_WATER, AsyncExchange, Channel, Http1Connection
 from minik8s.kubeclient.transport.http import HttpClient
@@ -59,12 +59,14 @@ class Http2Client(HttpClient):
         self._expects_http2 = self._context is not None
         self._dialing = asyncio.Lock()
 
+    @override
     async def _round_trip(self, request: Request, timeout: float) -> Exchange:
         for _ in range(_MAX_RESENDS):
             with contextlib.suppress(_Unprocessed):
                 return await super()._round_trip(request, timeout)
         return await super()._round_trip(request, timeout)
 
+    @override
     async def _stream(
         self, request: Request, timeout: float, read_timeout: float | None
     ) -> AsyncGenerator[bytes | Response]:
@@ -78,6 +80,7 @@ class Http2Client(HttpClient):
                 if resends == _MAX_RESENDS:
                     raise
 
+    @override
     async def _acquire(self) -> Channel:
         if stream := self._free_stream():
             return stream
@@ -121,6 +124,7 @@ class Http2Client(HttpClient):
             self.sessions.append(socket.session)
         return _RequestStream(socket.session)
 
+    @override
     def _new_connection(self) -> Http1Connection:
         return _Socket(self)
 
@@ -137,6 +141,7 @@ class _Socket(Http1Connection):
     _pool: Http2Client
     session: _Session | None = None
 
+    @override
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         tls = transport.get_extra_info("ssl_object")
@@ -145,6 +150,7 @@ class _Socket(Http1Connection):
             transport.set_protocol(self.session)
             self.session.connection_made(transport)
 
+    @override
     def abort(self, error: TransportError) -> None:
         if self.session is not None:
             self.session.error = error
@@ -177,10 +183,12 @@ class _Session(Connection):
         if self.is_retired and not self.streams and not self.socket.closed:
             self.socket.abort(ConnectionBroken.closed_by_server())
 
+    @override
     def fail(self, error: ConnectionFailed) -> None:
         self.closed = True
         self.socket.abort(ConnectionBroken(f"malformed HTTP/2 response: {error}"))
 
+    @override
     def connection_lost(self, error: Exception | None) -> None:
         if error is not None and self.error is None:
             self.error = ConnectionBroken(socketerror.reason(error))
@@ -188,14 +196,17 @@ class _Session(Connection):
         super().connection_lost(error)
         self.retire()
 
+    @override
     def on_stream_lost(self, stream: _RequestStream, reason: str) -> None:
         stream.exchange.fail(ConnectionBroken(str(self.error)) if self.error else ConnectionBroken.closed_by_server())
 
+    @override
     def on_headers(self, id: int, meaning: dict[str, str], end: bool) -> None:
         self._reject_if_idle(id, "HEADERS")
         if stream := self.streams.get(id):
             stream.on_head(meaning, end)
 
+    @override
     def on_goaway(self, last: int, code: int, text: str) -> None:
         for id in [id for id in self.streams if id > last]:
             stream = self.streams.pop(id)
@@ -203,6 +214,7 @@ class _Session(Connection):
             stream.on_reset(ErrorCode.REFUSED_STREAM)
         self.retire()
 
+    @override
     def is_idle(self, id: int) -> bool:
         return not id & 1 or id >= self.next_id
 
@@ -262,6 +274,7 @@ class _RequestStream(Stream):
                 exchange.headers = fields
         self.on_data(b"", 0, end)
 
+    @override
     def on_data(self, payload: bytes, size: int, end: bool) -> None:
         exchange = self.exchange
         if not exchange.status and (payload or end):
@@ -287,6 +300,7 @@ class _RequestStream(Stream):
         else:  # the server answered without reading the whole body
             self.connection.reset(self.id, ErrorCode.CANCEL)
 
+    @override
     def on_reset(self, code: int) -> None:
         if code == ErrorCode.REFUSED_STREAM and not self.exchange.status:
             self.exchange.fail(_Unprocessed("the server accepts no more requests"))

@@ -12,7 +12,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, Protocol
+from typing import Any, Protocol, override
 
 from minik8s.net.grpc.messages import PREFIX, MessageReader, prefixed
 from minik8s.net.grpc.requests import RequestHead
@@ -159,6 +159,7 @@ class ServerStream(Stream):
 
     # ---- frames
 
+    @override
     def on_data(self, payload: bytes, size: int, end: bool) -> None:
         """Reassemble request messages. Start a unary call at its first, or queue them for a streaming handler."""
         server = self.connection.server
@@ -209,6 +210,7 @@ class ServerStream(Stream):
         assert isinstance(self._method, Streaming)
         self._start(self._stream(self._method))
 
+    @override
     def on_reset(self, code: int) -> None:
         self.release()
         if self.task is not None:

@@ -10,7 +10,7 @@ import ssl
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
-from typing import Any
+from typing import Any, override
 
 from minik8s.net.grpc.messages import PREFIX, MessageReader
 from minik8s.net.grpc.status import OF_HTTP, OF_RESET, Code, RpcError, decode_text, format_timeout
@@ -37,7 +37,7 @@ _SETTINGS = {
 _MAX_TIMEOUTS = 256
 
 #: Takes the path of a method and an encoded request, and returns the encoded response.
-UnaryCall = Callable[[str, bytes], Awaitable[bytes]]
+type UnaryCall = Callable[[str, bytes], Awaitable[bytes]]
 
 
 class ResponseHead:
@@ -126,6 +126,7 @@ class ClientStream(Stream):
         else:
             self._messages.encoding = head.encoding
 
+    @override
     def on_data(self, payload: bytes, size: int, end: bool) -> None:
         try:
             messages = self._messages.feed(payload)
@@ -142,6 +143,7 @@ class ClientStream(Stream):
         if end:
             self.end(RpcError(Code.INTERNAL, "server closed the stream without sending trailers"))
 
+    @override
     def on_reset(self, code: int) -> None:
         error = ErrorCode(code) if code in ErrorCode.__members__.values() else ErrorCode.INTERNAL_ERROR
         text = f"stream terminated by RST_STREAM with error code: {error.name}"
@@ -164,6 +166,7 @@ class ClientStream(Stream):
                 answer.set_result(self._inbox[0])
         self._wake()
 
+    @override
     def consumed(self, size: int) -> None:
         if size:
             super().consumed(size)
@@ -274,6 +277,7 @@ class ClientConnection(Connection):
         if self.draining and not self.streams:
             self.close()
 
+    @override
     def on_headers(self, id: int, head: ResponseHead, end: bool) -> None:
         if self.is_idle(id):
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"HEADERS on idle stream {id}")
@@ -286,14 +290,17 @@ class ClientConnection(Connection):
             raise StreamFailed(id, ErrorCode.PROTOCOL_ERROR, "trailers without the end of the stream")
         stream.on_head(head, end)
 
+    @override
     def on_stream_lost(self, stream: ClientStream, reason: str) -> None:
         text = self._lost_reason or reason
         stream.end(RpcError(Code.UNAVAILABLE, f"the connection was lost: {text}"))
 
+    @override
     def on_ready(self) -> None:
         if not self.ready.done():
             self.ready.set_result(None)
 
+    @override
     def on_goaway(self, last: int, code: int, text: str) -> None:
         self.draining = True
         is_known_code = code <= ErrorCode.HTTP_1_1_REQUIRED
@@ -309,6 +316,7 @@ class ClientConnection(Connection):
 
     # ---- the socket
 
+    @override
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
         self._open_connections.add(self)
@@ -316,6 +324,7 @@ class ClientConnection(Connection):
             self._poll = select.poll()
             self._poll.register(socket.fileno(), select.POLLRDHUP)
 
+    @override
     def connection_lost(self, error: Exception | None) -> None:
         super().connection_lost(error)
         self._open_connections.discard(self)
@@ -327,6 +336,7 @@ class ClientConnection(Connection):
             self.ready.set_exception(ConnectionResetError(str(error or "the server closed the connection at once")))
         self._release_waiting()
 
+    @override
     def fail(self, error: ConnectionFailed) -> None:
         self._lost_reason = f"the server broke the protocol: {error}"
         super().fail(error)
@@ -342,9 +352,11 @@ class ClientConnection(Connection):
             if not waiter.done():
                 waiter.set_result(None)
 
+    @override
     def last_stream(self) -> int:
         return 0
 
+    @override
     def is_idle(self, id: int) -> bool:
         return not id & 1 or id >= self._next_stream_id
 

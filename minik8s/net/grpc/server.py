@@ -7,7 +7,7 @@ is one.
 import asyncio
 import ssl
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, override
 
 from minik8s.net.grpc.calls import CallConnection, ServerStream, Streaming, Unary
 from minik8s.net.grpc.requests import RequestHead
@@ -47,11 +47,13 @@ class ServerConnection(CallConnection):
 
     # ---- the socket
 
+    @override
     def connection_made(self, transport: Any) -> None:
         self._transport = transport
         self.server.connections.add(self)
         self._keepalive = self.loop.call_later(_PREFACE_SECONDS, transport.abort)
 
+    @override
     def connection_lost(self, error: Exception | None) -> None:
         super().connection_lost(error)
         self.server.connections.discard(self)
@@ -59,25 +61,30 @@ class ServerConnection(CallConnection):
             if timer is not None:
                 timer.cancel()
 
+    @override
     def pause_writing(self) -> None:
         # Stop reading from a client that does not read, so that its requests cannot pile up.
         super().pause_writing()
         self._transport.pause_reading()
 
+    @override
     def resume_writing(self) -> None:
         super().resume_writing()
         if not self.closed:
             self._transport.resume_reading()
 
+    @override
     def _send_outgoing(self) -> None:
         self.server.sent += self._outgoing_size
         super()._send_outgoing()
 
+    @override
     def data_received(self, data: bytes) -> None:
         super().data_received(data)
         if self._has_preface:
             self.server.received += len(data)
 
+    @override
     def on_preface(self) -> None:
         assert self._keepalive is not None
         self._keepalive.cancel()
@@ -87,6 +94,7 @@ class ServerConnection(CallConnection):
         super().connection_made(self._transport)
         self._keepalive = self.loop.call_later(_KEEPALIVE_SECONDS, self._keep_alive)
 
+    @override
     def on_other_protocol(self, data: bytes) -> None:
         """Hand a connection that is not HTTP/2 to the HTTP/1.1 protocol, or close it."""
         transport = self._transport
@@ -103,6 +111,7 @@ class ServerConnection(CallConnection):
 
     # ---- calls
 
+    @override
     def on_request(self, id: int, head: RequestHead, end: bool) -> None:
         """Validate a new stream's headers, and start the call that they name."""
         if head.malformed:
@@ -148,9 +157,11 @@ class ServerConnection(CallConnection):
         stream.remote_closed = end
         stream.end(Code.UNIMPLEMENTED, text)
 
+    @override
     def on_trailers(self, stream: ServerStream, trailers: RequestHead) -> None:
         stream.on_end()  # HTTP/2 allows them in requests; gRPC does not use them
 
+    @override
     def after_final(self, stream: Stream) -> None:
         assert isinstance(stream, ServerStream)
         super().after_final(stream)
@@ -176,6 +187,7 @@ class ServerConnection(CallConnection):
         deadlines = [s.deadline for s in self.streams.values() if s.deadline]
         self._deadlines = self.loop.call_at(min(deadlines), self._expire) if deadlines else None
 
+    @override
     def on_ping(self) -> None:
         if self.answered or self.last_received - self._last_ping >= _PING_SECONDS:
             self._strikes = 0
@@ -194,6 +206,7 @@ class ServerConnection(CallConnection):
         self.write(frames.frame(frames.PING, 0, 0, b"still up"))
         self._keepalive = self.loop.call_later(_KEEPALIVE_TIMEOUT, self._transport.abort)
 
+    @override
     def on_pong(self, payload: bytes) -> None:
         if self._keepalive is not None:
             self._keepalive.cancel()

@@ -26,7 +26,7 @@ _MAX_BODY = 1 << 16
 TEXT = "text/plain; charset=utf-8"
 JSON = "application/json"
 
-Handler = Callable[["Exchange"], Awaitable[None]]
+type Handler = Callable[[Exchange], Awaitable[None]]
 
 
 class Exchange:

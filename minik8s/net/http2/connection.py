@@ -11,7 +11,7 @@ room.
 import asyncio
 import logging
 from collections import deque
-from typing import Any
+from typing import Any, override
 
 from minik8s.net.http2 import frames
 from minik8s.net.http2.frames import ConnectionFailed, ErrorCode, FrameReader, StreamFailed
@@ -251,6 +251,7 @@ class Connection(asyncio.Protocol):
 
     # ---- the socket
 
+    @override
     def connection_made(self, transport: Any) -> None:
         self._transport = transport
         transport.set_write_buffer_limits(high=_SOCKET_HIGH)
@@ -259,6 +260,7 @@ class Connection(asyncio.Protocol):
         window_update = frames.window_update(0, _OWN_WINDOW - frames.DEFAULT_WINDOW)
         transport.write(self.first_bytes + frames.settings(self._settings) + window_update)
 
+    @override
     def connection_lost(self, error: Exception | None) -> None:
         self.closed = True
         self.writable = False
@@ -271,9 +273,11 @@ class Connection(asyncio.Protocol):
         self.streams.clear()
         self._handlers.clear()  # a reference cycle, which would keep the TLS buffers until the next collection
 
+    @override
     def pause_writing(self) -> None:
         self.writable = False
 
+    @override
     def resume_writing(self) -> None:
         self.writable = not self.closed
         self._flush_blocked()
@@ -316,6 +320,7 @@ class Connection(asyncio.Protocol):
 
     # ---- frames
 
+    @override
     def data_received(self, data: bytes) -> None:
         self.last_received = self.loop.time()
         try:

@@ -31,7 +31,7 @@ _SETTING = struct.Struct(">HL")
 _NUMBER = struct.Struct(">L")
 _GOAWAY = struct.Struct(">LL")
 
-Frame = tuple[int, int, int, bytes]
+type Frame = tuple[int, int, int, bytes]
 
 
 class ErrorCode(IntEnum):

@@ -15,7 +15,7 @@ from hpack.hpack import decode_integer, encode_integer
 
 from minik8s.net.http2.frames import ConnectionFailed, ErrorCode
 
-Headers = tuple[tuple[str, str], ...]
+type Headers = tuple[tuple[str, str], ...]
 
 #: The maximum size of a header list. HPACK counts 32 extra bytes per header.
 MAX_LIST_SIZE = 64 * 1024

@@ -1,6 +1,6 @@
 """The server side of an HTTP/2 connection, whatever it carries: the preface, the states of streams, and GOAWAY."""
 
-from typing import Any
+from typing import Any, override
 
 from minik8s.net.http2 import frames
 from minik8s.net.http2.connection import Connection, Stream
@@ -20,6 +20,7 @@ class AcceptedConnection(Connection):
         self._last_stream_id = 0
         self._half_closed: dict[int, None] = {}  # streams that we ended while the client was still sending
 
+    @override
     def data_received(self, data: bytes) -> None:
         if not self._has_preface:
             self._preface += data
@@ -37,6 +38,7 @@ class AcceptedConnection(Connection):
 
     # ---- the states of streams
 
+    @override
     def on_headers(self, id: int, head: Any, end: bool) -> None:
         """Tell a new request from trailers, and from a stream that may not be opened."""
         stream = self.streams.get(id)
@@ -57,6 +59,7 @@ class AcceptedConnection(Connection):
             self._last_stream_id = id
             self.on_request(id, head, end)
 
+    @override
     def after_final(self, stream: Stream) -> None:
         self.streams.pop(stream.id, None)
         if not stream.remote_closed:
@@ -67,6 +70,7 @@ class AcceptedConnection(Connection):
         self.write(frames.rst_stream(id, ErrorCode.NO_ERROR))
         self._remember_half_closed(id)
 
+    @override
     def reset(self, id: int, code: int) -> None:
         super().reset(id, code)
         self._remember_half_closed(id)
@@ -77,18 +81,22 @@ class AcceptedConnection(Connection):
             del self._half_closed[next(iter(self._half_closed))]
         self._half_closed[id] = None
 
+    @override
     def on_stray_data(self, id: int) -> None:
         follows_goaway = id > self._last_stream_id
         if id not in self._half_closed and not follows_goaway:
             self._spend(self._control_budget, "frames on closed streams")
             self.write(frames.rst_stream(id, ErrorCode.STREAM_CLOSED))
 
+    @override
     def on_stream_lost(self, stream: Any, reason: str) -> None:
         stream.on_reset(ErrorCode.CANCEL)
 
+    @override
     def last_stream(self) -> int:
         return self._last_stream_id
 
+    @override
     def is_idle(self, id: int) -> bool:
         # Streams that the client opened after our GOAWAY are ignored, not idle.
         return not id & 1 or (id > self._last_stream_id and not self.draining)

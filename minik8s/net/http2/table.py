@@ -15,7 +15,7 @@ from hpack.table import HeaderTable
 from minik8s.net.http2 import huffman
 from minik8s.net.http2.frames import ConnectionFailed, ErrorCode
 
-Field = tuple[bytes, bytes]
+type Field = tuple[bytes, bytes]
 
 #: RFC 9113, 8.2.2: these make a message malformed.
 CONNECTION_HEADERS = frozenset({b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"})
@@ -30,7 +30,7 @@ _is_name = re.compile(rb":?[-!#$%&'*+.^_`|~0-9a-z]+").fullmatch
 _has_control = re.compile(rb"[\x00-\x08\x0a-\x1f\x7f]").search
 
 
-class Forbidden(Field):
+class Forbidden(tuple[bytes, bytes]):
     """A field that makes its message malformed (RFC 9113, 8.2). It still takes its place in the table."""
 
     __slots__ = ()

@@ -13,7 +13,7 @@ import logging
 import ssl
 import sys
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any
+from typing import Any, override
 
 from minik8s.net.tls import peercerts
 from minik8s.net.tls.tlsalerts import AlertingConnection, AlertingContext
@@ -60,6 +60,7 @@ class _Connection(AlertingConnection):
     openssl_path: Sequence[bytes] = ()
     presented: Sequence[Certificate] = ()
 
+    @override
     def do_handshake(self) -> None:
         super().do_handshake()
         try:
@@ -79,6 +80,7 @@ class _Connection(AlertingConnection):
             if len(_session_paths) > _MAX_SESSIONS:
                 del _session_paths[next(iter(_session_paths))]
 
+    @override
     def getpeercert(self, binary_form: bool = False) -> None:
         """Return nothing, so that no caller takes the certificate for a verified one."""
 

@@ -5,7 +5,7 @@ last step, so a failure reaches asyncio, uvloop and httpx like any other, and no
 """
 
 import ssl
-from typing import Any, NoReturn
+from typing import Any, NoReturn, override
 
 from minik8s.net.tls import peercerts
 from minik8s.net.x509 import paths
@@ -16,6 +16,7 @@ from minik8s.net.x509.verify import Pool, verify_server
 class _Connection(ssl.SSLObject):
     _is_verified = False
 
+    @override
     def do_handshake(self) -> None:
         super().do_handshake()
         context = self.context
@@ -30,6 +31,7 @@ class _Connection(ssl.SSLObject):
             raise ssl.SSLCertVerificationError(ssl.SSL_ERROR_SSL, message) from None
         self._is_verified = True
 
+    @override
     def write(self, data: Any) -> int:
         if not self._is_verified:  # OpenSSL would complete the handshake by itself
             raise ssl.SSLError(ssl.SSL_ERROR_SSL, "tls: the server's certificate is not verified")
@@ -40,6 +42,7 @@ class _Context(ssl.SSLContext):
     sslobject_class = _Connection
     roots: Pool
 
+    @override
     def wrap_socket(self, *args: Any, **kwargs: Any) -> NoReturn:
         raise TypeError("this TLS context verifies only asynchronous connections")
 

@@ -5,7 +5,7 @@ connection, and HAProxy's ``ssl-hello-chk``, which expects an alert, marks the s
 """
 
 import ssl
-from typing import Any
+from typing import Any, override
 
 
 class AlertingConnection(ssl.SSLObject):
@@ -14,6 +14,7 @@ class AlertingConnection(ssl.SSLObject):
     _output: ssl.MemoryBIO
     _failure: tuple[Any, ...] = ()
 
+    @override
     def do_handshake(self) -> None:
         if self._failure:
             raise ssl.SSLError(*self._failure)
@@ -34,6 +35,7 @@ class AlertingContext(ssl.SSLContext):
 
     sslobject_class = AlertingConnection
 
+    @override
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *args: Any, **kwargs: Any) -> ssl.SSLObject:
         connection = super().wrap_bio(incoming, outgoing, *args, **kwargs)
         assert isinstance(connection, AlertingConnection)

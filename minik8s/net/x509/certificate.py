@@ -4,6 +4,7 @@ import binascii
 import functools
 import re
 from collections.abc import Iterator
+from typing import override
 
 from minik8s.net.x509.fields import Fields
 
@@ -27,6 +28,7 @@ _PEM = re.compile(rb"^-----BEGIN CERTIFICATE-----[ \t\r]*\n([A-Za-z0-9+/=\s]*)^-
 class CertificateError(ValueError):
     """A certificate is malformed or not trusted. The message is Go's, because users search for it."""
 
+    @override
     def __str__(self) -> str:
         return f"x509: {super().__str__()}"
 

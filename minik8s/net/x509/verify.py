@@ -21,9 +21,9 @@ SERVER_AUTH = "1.3.6.1.5.5.7.3.1"
 CLIENT_AUTH = "1.3.6.1.5.5.7.3.2"
 _ANY_USAGE = "2.5.29.37.0"
 #: Certificates from a leaf to a trusted one.
-Chain = tuple[Certificate, ...]
+type Chain = tuple[Certificate, ...]
 #: Given a peer's certificates, the anchors and the time, returns a validated path in DER.
-_Verifier = Callable[[Sequence[Certificate], Sequence[Certificate], float], list[bytes]]
+type _Verifier = Callable[[Sequence[Certificate], Sequence[Certificate], float], list[bytes]]
 
 
 class Pool:

@@ -3,7 +3,7 @@
 import asyncio
 from bisect import bisect_right
 from collections import defaultdict
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 import orjson
 
@@ -93,6 +93,7 @@ class _Event(NamedTuple):
     type: str
     name: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.revision} {self.type} {self.name}"
 

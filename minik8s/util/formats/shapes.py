@@ -3,11 +3,11 @@ types that unmarshalling into a Go struct would reject.
 """
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 #: A shape is a type, ``[shape]`` for a list, ``{"*": shape}`` for a map, or ``{name: shape}`` for a struct, whose
 #: other fields may be anything.
-Shape = type | list[Any] | Mapping[str, Any]
+type Shape = type | list[Any] | Mapping[str, Any]
 _NAMES = {str: "a string", bool: "a boolean", int: "a number", float: "a number", list: "a list", dict: "a mapping"}
 
 
@@ -18,6 +18,7 @@ class Mismatch(NamedTuple):
     expected: type
     actual: Any
 
+    @override
     def __str__(self) -> str:
         """Describe the mismatch by field and types, never by value, which may be a secret."""
         steps = (f"[{step}]" if isinstance(step, int) else f".{step}" for step in self.path)

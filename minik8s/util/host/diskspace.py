@@ -2,7 +2,7 @@
 
 import os
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.util.formats.sizes import megabytes
 
@@ -41,6 +41,7 @@ class Disk(NamedTuple):
     def is_full(self) -> bool:
         return not self.has_inodes or (self.size > 0 and self.free < _FULL_BELOW)
 
+    @override
     def __str__(self) -> str:
         space = f"{megabytes(self.free, 0)} of {megabytes(self.size, 0)} free"
         return f"disk {self.mount_point}: {space if self.has_inodes else 'no free inodes'}"

@@ -10,7 +10,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from typing import IO, NamedTuple
 
-Command = Sequence[str | os.PathLike[str]]
+type Command = Sequence[str | os.PathLike[str]]
 
 #: Seconds after which a program that has a moment's work counts as hung, even on an overloaded machine.
 _TIMEOUT = 300.0

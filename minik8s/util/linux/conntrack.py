@@ -33,7 +33,7 @@ _TIMEOUT = 5
 
 _FAMILY = struct.Struct("=BBH")
 
-_Address = tuple[str, int]
+type _Address = tuple[str, int]
 
 
 @dataclass(frozen=True, slots=True)

@@ -189,7 +189,7 @@ NFT_GOTO = -4
 NFT_RETURN = -5
 
 #: A message of a transaction: type, flags, family, attributes.
-Change = tuple[int, int, int, bytes]
+type Change = tuple[int, int, int, bytes]
 
 
 def number(kind: int, value: int) -> bytes:

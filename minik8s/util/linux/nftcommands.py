@@ -34,7 +34,7 @@ class Command(NamedTuple):
 
 
 #: Commands that take effect together.
-Step = Sequence[Command]
+type Step = Sequence[Command]
 
 
 class Hook(NamedTuple):

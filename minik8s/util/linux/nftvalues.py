@@ -17,7 +17,7 @@ _CALLS = {"jump": nft.NFT_JUMP, "goto": nft.NFT_GOTO}
 _LINK_NAME_SIZE = 16
 
 #: The first and the last value of a range.
-Interval = tuple[bytes, bytes]
+type Interval = tuple[bytes, bytes]
 
 
 class Type(NamedTuple):

@@ -25,9 +25,9 @@ from ipaddress import (
 
 from minik8s.util.linux.netlink import CREATE, DUMP, EXCL, NESTED, REPLACE, Netlink, attribute, attributes
 
-Address = IPv4Address | IPv6Address
-Interface = IPv4Interface | IPv6Interface
-Network = IPv4Network | IPv6Network
+type Address = IPv4Address | IPv6Address
+type Interface = IPv4Interface | IPv6Interface
+type Network = IPv4Network | IPv6Network
 
 _FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
 _NEWLINK = 16

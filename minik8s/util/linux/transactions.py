@@ -21,7 +21,7 @@ _BYTES_PER_LINE = 1024
 _TARGET = re.compile(r" -[jg] (\S+)$")
 
 #: Lines that must be applied together.
-_Step = list[str]
+type _Step = list[str]
 
 
 @dataclass(slots=True)

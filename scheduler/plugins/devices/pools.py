@@ -13,7 +13,7 @@ from minik8s.scheduler.framework.node import NodeInfo
 from minik8s.scheduler.plugins.node_affinity import node_selector_matcher
 
 #: Amounts by counter set and counter name. The partitions of one piece of hardware share a counter set.
-Counters = dict[tuple[str, str], Quantity]
+type Counters = dict[tuple[str, str], Quantity]
 UPDATED = "currently being updated"
 INVALID = "currently invalid"
 

@@ -10,7 +10,7 @@ from minik8s.scheduler.plugins.devices.matching import AllocationError
 from minik8s.scheduler.plugins.devices.pools import Device
 
 #: Looks up a DeviceClass by name; None if it does not exist.
-Classes = Callable[[str], Object | None]
+type Classes = Callable[[str], Object | None]
 
 
 @dataclass(slots=True, eq=False)

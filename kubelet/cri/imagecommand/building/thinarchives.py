@@ -11,7 +11,7 @@ from minik8s.images.archive import Archive, layers_of, opened
 from minik8s.images.manifest import Blob, InvalidImage
 
 #: Writes those of these layers that it finds into files, and returns them by diff id.
-Finder = Callable[[set[str]], Awaitable[dict[str, Path]]]
+type Finder = Callable[[set[str]], Awaitable[dict[str, Path]]]
 
 
 def kept(folder: Path) -> list[Path]:

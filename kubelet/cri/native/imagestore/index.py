@@ -19,7 +19,7 @@ from minik8s.util.host import statefile
 logger = logging.getLogger(__name__)
 
 #: One image's record in the index.
-Entry = dict[str, Any]
+type Entry = dict[str, Any]
 
 REMEDY = "load, build or pull {} again with mk8s image"
 _REQUIRED_FIELDS = frozenset({"repo_tags", "repo_digests", "size", "config", "diff_ids"})

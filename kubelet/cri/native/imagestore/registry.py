@@ -44,7 +44,7 @@ _ACCEPT = {"Accept": ", ".join((*INDEXES, *MANIFESTS, "*/*"))}
 _NO_SUCH_ENDPOINT = (404, 405)
 _NOT_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")  # OpenSSL's reasons, before and since 3.2
 
-_Origin = tuple[str, str, int | None]  # scheme, host and port
+type _Origin = tuple[str, str, int | None]  # scheme, host and port
 
 
 class _Request(NamedTuple):

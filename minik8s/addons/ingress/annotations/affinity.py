@@ -9,7 +9,7 @@ import hashlib
 import re
 import secrets
 from collections.abc import Container
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.addons.ingress import heads
 from minik8s.addons.ingress.actions import HeaderChanges
@@ -76,6 +76,7 @@ class _Session(Backend):
         self._key = key
         self._preferred = preferred
 
+    @override
     def pick(self, tried: Container[Address]) -> Address | None:
         untried = [endpoint for endpoint in self._backend.endpoints if endpoint not in tried]
         if self._preferred in untried:

@@ -37,7 +37,7 @@ _NEEDS = {
     "affinity-mode": "affinity: cookie",
 }
 
-Networks = tuple[IPv4Network | IPv6Network, ...]
+type Networks = tuple[IPv4Network | IPv6Network, ...]
 
 
 class BasicAuth(NamedTuple):

@@ -20,7 +20,7 @@ from minik8s.addons.ingress.gatewayapi.matching import Unsupported
 from minik8s.addons.ingress.routes import Conflict, PathTest, Routes, Target
 from minik8s.apimachinery.meta import Object
 
-Leaf = Target | IngressRule
+type Leaf = Target | IngressRule
 _SCHEMES = ("http", "https")
 
 

@@ -33,7 +33,7 @@ class Condition(NamedTuple):
 _ACCEPTED = Condition("Accepted", True, "Accepted")
 _RESOLVED = Condition("ResolvedRefs", True, "ResolvedRefs")
 #: A rule that is not yet bound to a listener's scheme and port, with its matches.
-_ParsedRule = tuple[Rule, list[Match]]
+type _ParsedRule = tuple[Rule, list[Match]]
 
 
 def _not_accepted(reason: str, message: str) -> Condition:

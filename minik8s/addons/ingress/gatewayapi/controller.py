@@ -32,7 +32,7 @@ from minik8s.util.errors import error_text
 
 log = logging.getLogger(__name__)
 
-Place = tuple[str, int]  # (Gateway, port)
+type Place = tuple[str, int]  # (Gateway, port)
 _VERSION = f"{GROUP}/v1"
 _RETRY_SECONDS = 1.0
 _BACKLOG = 1024

@@ -17,7 +17,7 @@ from minik8s.util import optional
 _MAX_HOST_LENGTH = 253
 #: Matching takes time in proportion to the text's length and to this, RE2's measure of a pattern.
 MAX_PROGRAM_SIZE = 2500
-Test = Callable[[bytes], Any]
+type Test = Callable[[bytes], Any]
 
 
 class Unsupported(ValueError):

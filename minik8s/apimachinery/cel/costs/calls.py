@@ -19,8 +19,8 @@ class CallEstimate(NamedTuple):
     result_size: Bounds | None = None
 
 
-Arguments = Sequence[Estimate]
-_Estimator = Callable[[Arguments], CallEstimate]
+type Arguments = Sequence[Estimate]
+type _Estimator = Callable[[Arguments], CallEstimate]
 
 #: Cost per character of a string, and of a regular expression.
 _STRING_TRAVERSAL_FACTOR = 0.1

@@ -7,7 +7,7 @@ from minik8s.apimachinery.cel.costs.bounds import UNKNOWN, ZERO, Bounds
 from minik8s.apimachinery.cel.types import DYN, CelType
 
 #: The path of a value: a variable, then fields, ``@items``, ``@keys`` and ``@values``. Empty for a computed value.
-Path = tuple[str, ...]
+type Path = tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,9 +18,9 @@ from minik8s.apimachinery.cel.functions import Library
 
 addresses = Library()
 
-Address = IPv4Address | IPv6Address
+type Address = IPv4Address | IPv6Address
 #: A CIDR that keeps its host bits, as in Go.
-Network = IPv4Interface | IPv6Interface
+type Network = IPv4Interface | IPv6Interface
 
 #: Upstream repeats this prefix.
 _CIDR_ERROR = "network address parse error during conversion from string: "

@@ -24,7 +24,7 @@ _CHECK_COST = 350_000
 
 #: Authorization attributes: ``verb``, ``group``, ``resource``, ``subresource``, ``namespace``, ``name``,
 #: ``field_selector``; or ``path``.
-Action = Mapping[str, str]
+type Action = Mapping[str, str]
 
 
 @named(_AUTHORIZER)

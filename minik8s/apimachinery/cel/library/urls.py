@@ -1,6 +1,7 @@
 """The CEL URL library: ``url("https://example.com:80/").getHost()``."""
 
 import re
+from typing import override
 from urllib.parse import parse_qs, quote, unquote_to_bytes, urlsplit
 
 from minik8s.apimachinery.cel import formatting
@@ -57,9 +58,11 @@ class Url:
         self.path = _escaped_path(parts.path)
         self.query = parts.query
 
+    @override
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Url) and all(getattr(self, name) == getattr(other, name) for name in self.__slots__)
 
+    @override
     def __hash__(self) -> int:
         return hash((self.host, self.path, self.query))
 

@@ -2,6 +2,7 @@
 
 import re
 from functools import total_ordering
+from typing import override
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
@@ -27,12 +28,14 @@ class Semver:
         is_release = not identifiers
         self.order = (*numbers, is_release, keys)
 
+    @override
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Semver) and self.order == other.order
 
     def __lt__(self, other: Semver) -> bool:
         return self.order < other.order
 
+    @override
     def __hash__(self) -> int:
         return hash(self.numbers)
 

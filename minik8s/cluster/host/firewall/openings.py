@@ -17,7 +17,7 @@ import errno
 import shlex
 import socket
 from collections.abc import Collection, Iterator
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from minik8s.cluster.host.firewall import firewalld, packetfilter, tables
 from minik8s.cluster.state.spec import Spec
@@ -36,6 +36,7 @@ class Problem(NamedTuple):
     cause: str
     fix: str = ""
 
+    @override
     def __str__(self) -> str:
         return f"{self.cause}; fix: {self.fix}" if self.fix else self.cause
 

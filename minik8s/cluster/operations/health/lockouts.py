@@ -7,7 +7,7 @@ administrator's kubeconfig, so it is the same on every provider and on every con
 
 import asyncio
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 from minik8s.cluster.operations.store import storespace
 from minik8s.cluster.providers.interface import Diagnosis, Handle
@@ -42,6 +42,7 @@ class Lockout(NamedTuple):
     remedy: str
     is_definite: bool = True
 
+    @override
     def __str__(self) -> str:
         return f"{self.cause}\n  {self.remedy}"
 

@@ -8,7 +8,7 @@ import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 import orjson
 
@@ -181,16 +181,20 @@ class Podman(Docker):
     program = "podman"
     exports_uncompressed = True
 
+    @override
     def refusal(self) -> str:
         return self._version_error()
 
+    @override
     def can_export(self, image: LocalImage, *, is_built: bool) -> bool:
         return True
 
     @contextlib.contextmanager
+    @override
     def replacing(self, old: LocalImage, name: str) -> Iterator[None]:
         yield  # it has no garbage collector
 
+    @override
     def _write_layout(self, name: str, image: LocalImage, layout: Path) -> None:
         self._output("save", "--format=oci-dir", "--uncompressed", f"--output={layout}", name)
 
@@ -199,16 +203,19 @@ class Buildah(Podman):
     program = "buildah"
     _build_flags = ("--layers",)  # or it has no cache, and makes all steps one layer
 
+    @override
     def inspect(self, name: str) -> LocalImage:
         details = orjson.loads(self._output("inspect", "--type=image", name))
         listed = orjson.loads(self._output("images", "--json", details["FromImageID"])) or [{}]
         diff_ids = details["OCIv1"]["rootfs"].get("diff_ids") or []
         return LocalImage(details["FromImageID"], listed[0].get("names") or [], diff_ids)
 
+    @override
     def save_command(self, name: str) -> list[str]:
         suffix = _name_suffix(name, self.inspect(name))
         return [self.program, "push", "--quiet", name, f"docker-archive:/dev/stdout{suffix}"]
 
+    @override
     def _write_layout(self, name: str, image: LocalImage, layout: Path) -> None:
         self._output("push", "--disable-compression", name, f"oci:{layout}{_name_suffix(name, image)}")
 

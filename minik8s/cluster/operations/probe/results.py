@@ -2,7 +2,7 @@
 
 import enum
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 
 class Outcome(enum.Enum):
@@ -19,6 +19,7 @@ class Result(NamedTuple):
     outcome: Outcome
     detail: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.step}: {self.detail}"
 

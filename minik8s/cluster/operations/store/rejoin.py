@@ -24,7 +24,7 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Joined, JoinedControlPlane, Worker
 from minik8s.util.host import statefile, trees
 
-Preparation = Callable[[Home, Spec, Progress], object]
+type Preparation = Callable[[Home, Spec, Progress], object]
 
 
 def preparation_of(spec: Spec) -> Preparation:

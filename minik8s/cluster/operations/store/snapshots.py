@@ -35,7 +35,7 @@ from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.util.host import statefile
 
 #: Key in the store -> the object's JSON.
-Snapshot = dict[str, bytes]
+type Snapshot = dict[str, bytes]
 
 _ROOT = "/registry/"
 #: The first key after all that start with ``_ROOT``.

@@ -13,8 +13,8 @@ from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import ExternalStore
 from minik8s.kubeclient import ApiError, TransportError
 
-Reader = Callable[[], Mapping[str, bytes]]
-Writer = Callable[[Mapping[str, bytes | None]], Path | None]
+type Reader = Callable[[], Mapping[str, bytes]]
+type Writer = Callable[[Mapping[str, bytes | None]], Path | None]
 
 
 def access(home: Home, spec: Spec) -> tuple[Reader, Writer]:

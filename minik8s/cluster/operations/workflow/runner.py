@@ -19,7 +19,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import failure
 from minik8s.cluster.state.home import Home
 
-Step = Callable[[], object]
+type Step = Callable[[], object]
 
 
 class Undo(enum.Enum):

@@ -11,7 +11,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.config import kindfields
 from minik8s.cluster.unsupported import Unapplied
 
-_Node = dict[str, Any]
+type _Node = dict[str, Any]
 _PORT = re.compile(r"(?:(?P<address>[\d.]+):)?(?P<host>\d+(?:-\d+)?):(?P<node>\d+(?:-\d+)?)(?:/(?P<protocol>tcp|udp))?")
 _FILTER = re.compile(
     r"(?P<group>server|agent|loadbalancer|all)s?(?::(?P<subset>\*|\d*-\d*|\d+(?:,\d+)*,?))?(?::(?:proxy|direct))?"

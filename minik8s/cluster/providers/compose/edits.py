@@ -3,7 +3,7 @@
 import itertools
 import re
 import shlex
-from typing import Any
+from typing import Any, override
 
 import orjson
 
@@ -55,9 +55,11 @@ class CommandEdits(Edits):
         self._edited: dict[str, list[str]] = {}
         self._previous: dict[str, list[str]] = {}
 
+    @override
     def require_tools(self) -> None:
         self._project.require_compose("run: docker compose up --build --wait")
 
+    @override
     def find(self) -> bool:
         services = orjson.loads(self._project.compose("config", "--format=json", quiet=True))["services"]
         running = self._running()
@@ -71,20 +73,24 @@ class CommandEdits(Edits):
         return bool(self._previous)
 
     @property
+    @override
     def components(self) -> set[str]:
         """A component without replicas has no number."""
         return {name for each in map(component_of, self._previous) for name in (each, each.removesuffix("-0"))}
 
     @property
+    @override
     def description(self) -> str:
         return f"restart {', '.join(self._previous)} with the flags in the Compose files"
 
     @property
+    @override
     def can_go_back(self) -> bool:
         """New encryption keys may be in use at once."""
         pairs = ((old, self._edited[name]) for name, old in self._previous.items())
         return all(_encryption_files(old) == _encryption_files(new) for old, new in pairs)
 
+    @override
     def validate(self) -> None:
         """Have each component check its command in a container with the service's image, volumes and variables."""
         for name, command in self._edited.items():
@@ -100,10 +106,12 @@ class CommandEdits(Edits):
         override = f"services: {{{service}: {{command: {orjson.dumps(command).decode()}, {_WITHOUT_NETWORK}}}}}"
         return self._project.compose("run", "--rm", "--no-deps", "-T", service, override=override)
 
+    @override
     def apply(self) -> None:
         self._recreate(list(self._edited))
         self._progress.done(f"restarted {', '.join(self._edited)} with the flags in the Compose files")
 
+    @override
     def go_back(self) -> None:
         running = self._running()
         if changed := {name: {"command": old} for name, old in self._previous.items() if running.get(name) != old}:

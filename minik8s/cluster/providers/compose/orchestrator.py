@@ -1,7 +1,7 @@
 """What Compose makes of the options of ``up``, of a cluster file, and of a backup."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.progress import Progress
@@ -19,12 +19,15 @@ class ComposeOrchestrator(Orchestrator):
     title = "Compose"
     provider = "compose"
 
+    @override
     def is_possible(self, options: UpOptions) -> bool:
         return provision.is_possible(options)
 
+    @override
     def desired_spec(self, options: UpOptions, home: Home, stored: Spec | None) -> Spec:
         return provision.desired_spec(options, home, stored)
 
+    @override
     def configure(
         self, options: UpOptions, config: Cluster, folder: Path, *, has_image: bool
     ) -> tuple[UpOptions, list[str]]:
@@ -36,8 +39,10 @@ class ComposeOrchestrator(Orchestrator):
             return filled, ["under Compose, extraMounts only lead to the files that flags name: pods do not see them"]
         return filled, []
 
+    @override
     def restore(self, file: Path, shape: dict[str, Any], home: Home, progress: Progress, *, replace: bool) -> Restore:
         return ProjectRestore(file, shape, home, progress, replace=replace)
 
+    @override
     def volumes(self, home: Home) -> Volumes:
         return ProjectVolumes(home)

@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 from ipaddress import ip_network
 from pathlib import Path
+from typing import override
 from urllib.parse import urlsplit
 
 from minik8s.apimachinery import meta
@@ -48,12 +49,15 @@ class ComposeComponents(Components):
         self._stack = stack
         self._project = stack.project
 
+    @override
     def states(self) -> dict[str, str]:
         return self._stack.states()
 
+    @override
     def start_counts(self) -> dict[str, int]:
         return {name: container["RestartCount"] for name, container in self._stack.containers().items()}
 
+    @override
     async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
         rows = [_row(name, container) for name, container in self._stack.containers().items()]
         alive = [row for row in rows if row.pid]
@@ -68,6 +72,7 @@ class ComposeComponents(Components):
         return rows
 
     @contextlib.contextmanager
+    @override
     def stopped(self, components: list[str]) -> Iterator[bool]:
         was_running = self._stack.is_running()
         try:
@@ -79,6 +84,7 @@ class ComposeComponents(Components):
                     if container := self._stack.containers().get(name):  # unless the cluster was removed meanwhile
                         api.start(container["Id"])
 
+    @override
     def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
         self._project.require_compose("run your edits with: docker compose -f docker-compose.yml -f source.yml up -d")
         return self._lent(component, debug_port)
@@ -115,21 +121,25 @@ class ComposeNodes(Nodes):
         self._stack = stack
         self._project = stack.project
 
+    @override
     def require_resizable(self) -> None:
         self._cluster.require_running()
 
+    @override
     def require_joinable(self) -> None:
         raise ClusterError(
             f"cluster {self._cluster.home.name} runs under Compose, whose network no other machine reaches; "
             "for another node, use: mk8s node add"
         )
 
+    @override
     def require_removable(self, node: str) -> None:
         services = " ".join(plan.services_of(node))
         self._project.require_compose(f"drain the node, and turn it off with: docker compose stop {services}")
         if len(self._cluster.spec.node_names) == 1:
             raise ClusterError("a Compose cluster needs one node: add another first, with mk8s node add")
 
+    @override
     def remove_node(self, node: str) -> None:
         self.set_nodes([name for name in self._cluster.spec.node_names if name != node])
         containers = self._project.containers()
@@ -169,11 +179,13 @@ class ComposeNodes(Nodes):
             self._project.compose("up", "--detach", "--no-deps", "--wait", *plan.services_of(node))
             progress.done(f"{node} is Ready")
 
+    @override
     def copy_to_node(self, source: str, node: str, destination: str) -> int:
         raise ClusterError(
             "under Compose a hostPath is a path of Docker's machine, for all nodes: copy the files there"
         )
 
+    @override
     def network(self, node: str) -> InCluster:
         variables = environment_of(self._stack.alive(f"kubelet-{node}"))
         address = variables["ADDRESS"]
@@ -181,9 +193,11 @@ class ComposeNodes(Nodes):
         ranges = [str(ip_network(f"{address}/24", strict=False)), KIND_POD_CIDR, str(services)]
         return InCluster(toolbox.API_SERVER, address, str(services[10]), ranges)
 
+    @override
     def namespaces(self, node: str) -> dict[str, str]:
         return {}
 
+    @override
     def enter(self, node: str, command: list[str], config: InCluster) -> int:
         with self._project.engine() as api:
             return terminal.run_on_node(api, self._stack.alive(f"kubelet-{node}")["Id"], node, command, config)
@@ -195,6 +209,7 @@ class ComposeFaults(Faults):
         self._stack = stack
         self._project = stack.project
 
+    @override
     def signal(self, component: str, number: int) -> int:
         container = self._stack.alive(component)
         pid = int(container["State"]["Pid"])
@@ -214,9 +229,11 @@ class ComposeFaults(Faults):
                     return pid
         raise ClusterError(f"{component} (pid {pid}) has not reacted to SIGKILL in {KILL_TIMEOUT:g} s")
 
+    @override
     def restarter(self, component: str) -> str:
         return "the Docker engine"
 
+    @override
     def reboot(self, node: str) -> None:
         with self._project.engine() as api:
             kubelet = self._stack.alive(f"kubelet-{node}")["Id"]
@@ -226,6 +243,7 @@ class ComposeFaults(Faults):
             finally:
                 api.start(kubelet)
 
+    @override
     def set_connected(self, node: str, *, connected: bool) -> bool:
         if connected != (node in self.partitioned()):
             return False
@@ -239,6 +257,7 @@ class ComposeFaults(Faults):
                 api.disconnect_container_from_network(container["Id"], network)
         return True
 
+    @override
     def partitioned(self) -> list[str]:
         detached = [
             name for name, each in self._project.containers().items() if not each["NetworkSettings"]["Networks"]
@@ -255,9 +274,11 @@ class ComposeLogs(Logs):
         self._stack = stack
         self._project = stack.project
 
+    @override
     def logged(self) -> list[str]:
         return sorted(self._stack.containers())
 
+    @override
     def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
         container = self._stack.containers()[component]["Id"]
         with self._project.engine() as api:
@@ -272,9 +293,11 @@ class ComposeData(Data):
         self._advice = advice
 
     @property
+    @override
     def is_beside_data(self) -> bool:
         return TOOLBOX_VARIABLE in os.environ
 
+    @override
     def run_beside_data(self, arguments: list[str], *, output: Path | None = None) -> int | None:
         if self.is_beside_data:
             return None
@@ -283,6 +306,7 @@ class ComposeData(Data):
             os.chown(output, output.parent.stat().st_uid, output.parent.stat().st_gid, follow_symlinks=False)
         return code
 
+    @override
     def take_file(self, path: Path, target: Path) -> bool:
         if (
             target.is_relative_to(self._cluster.home.path) and not self._cluster.home.has_directory()
@@ -293,10 +317,12 @@ class ComposeData(Data):
         target.parent.mkdir(mode=0o700, exist_ok=True)
         return toolbox.run(self._project, self._cluster.spec, command, output=target) == 0
 
+    @override
     def make_room(self) -> None:
         if not self.is_beside_data and self._advice.disk_problem():
             disk.release_ballast(self._project, self._stack.alive("admin"), self._member_containers())
 
+    @override
     def usage_elsewhere(self) -> Usage:
         return disk.usage(
             self._project, self._stack.alive("admin"), self._member_containers(), self._cluster.spec.node_names
@@ -305,6 +331,7 @@ class ComposeData(Data):
     def _member_containers(self) -> list[Container]:
         return [container for name, container in self._stack.containers().items() if name in self._cluster.spec.members]
 
+    @override
     def members(self) -> dict[str, Member]:
         if not self.is_beside_data:
             raise ClusterError("under Compose the store is not published: use mk8s snapshot and mk8s store")
@@ -322,22 +349,27 @@ class ComposeAdvice(Advice):
         self._project = stack.project
 
     @property
+    @override
     def data_place(self) -> str:
         return "Docker: see mk8s logs COMPONENT"
 
+    @override
     def repair_advice(self) -> str:
         if not self._stack.is_running():
             return ""
         return f"\nthe containers keep running, so that you can repair them; then run: {self._cluster.start_command}"
 
+    @override
     def editable_flags(self, component: str) -> list[str]:
         container = self._stack.containers().get(component)
         return list(container["Args"]) if container else []
 
+    @override
     def flag_advice(self, component: str) -> str:
         directory = "the clone" if self._project.is_inside else self._project.directory
         return f"if a flag is wrong, correct it in the Compose files in {directory}, and run: docker compose up -d"
 
+    @override
     def network_overlaps(self) -> list[str]:
         if self._project.is_inside:
             return overlaps.from_admin(self._cluster.spec.cluster_cidr)
@@ -345,6 +377,7 @@ class ComposeAdvice(Advice):
             return overlaps.of_clone(self._cluster.spec.service_cidr, self._cluster.spec.cluster_cidr)
         return overlaps.problems(self._cluster.spec)
 
+    @override
     def disk_problem(self) -> str:
         try:
             free_kibibytes = int(self._stack.on_host("df", "-Pk", "/pods").split()[-3])

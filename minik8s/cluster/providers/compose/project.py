@@ -27,7 +27,7 @@ SOCKET = "/var/run/docker.sock"
 _ENGINE_TIMEOUT = 300
 
 #: What the engine returns for ``docker inspect``.
-Container = dict[str, Any]
+type Container = dict[str, Any]
 
 
 @cache

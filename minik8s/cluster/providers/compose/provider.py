@@ -11,7 +11,7 @@ import shlex
 import signal
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import dockerhost
@@ -66,6 +66,7 @@ class ComposeProvider(Provider):
         self.data = parts.ComposeData(self, self.stack, self.advice)
 
     @cached_property
+    @override
     def spec(self) -> Spec:
         if self._spec:
             return self._spec
@@ -87,6 +88,7 @@ class ComposeProvider(Provider):
         return plan.with_nodes(spec, named("node"))
 
     @property
+    @override
     def kubeconfig(self) -> Path:
         if not self.is_clone:
             return self.home.own_kubeconfig
@@ -101,31 +103,39 @@ class ComposeProvider(Provider):
         return exported
 
     @property
+    @override
     def user_kubeconfig(self) -> Path:
         return self.kubeconfig if self.is_clone else super().user_kubeconfig
 
     @property
+    @override
     def cluster_flag(self) -> str:
         return "" if self.is_clone else super().cluster_flag
 
     @property
+    @override
     def start_command(self) -> str:
         return "docker compose up -d" if self.is_clone else super().start_command
 
     @property
+    @override
     def stop_command(self) -> str:
         return "docker compose stop" if toolbox.serves_admin() else super().stop_command
 
     @property
+    @override
     def restart_command(self) -> str:
         return "docker compose up --build --wait" if self.is_clone else super().restart_command
 
+    @override
     def is_running(self) -> bool:
         return self.stack.is_running()
 
+    @override
     def running_releases(self) -> list[str]:
         return releases.in_order(self.stack.running_releases())
 
+    @override
     def size_on_disk(self) -> int:
         return disk.volumes_size(self.project) + inventory.Inventory(self.home).size()
 
@@ -140,11 +150,13 @@ class ComposeProvider(Provider):
                 return True
         return False
 
+    @override
     def has_image(self, name: str) -> bool:
         return self.project.has_image(name)
 
     # -- starting --
 
+    @override
     def preflight(self, startup: Startup) -> None:
         if not self.is_clone:  # whose admin container can still write a new node into the files
             self.project.require_compose()
@@ -153,6 +165,7 @@ class ComposeProvider(Provider):
         if (self.spec.config.registry != bool(before) or has_other_port) and self.is_running():
             raise ClusterError(f"to change the registry of a cluster under Compose, first run: {self.stop_command}")
 
+    @override
     def launch(self, startup: Startup, *, is_running: bool) -> Launch:
         actions = start.Actions(self, self.stack, self.nodes, self.faults, self.logs)
         if not self.is_clone:
@@ -168,6 +181,7 @@ class ComposeProvider(Provider):
         provision.choose_ports(options, self.home, self.spec)
         self.install(progress)
 
+    @override
     def install(self, progress: Progress) -> None:
         self.project.require_compose("run: docker compose up --build --wait")
         if self.is_clone:
@@ -185,6 +199,7 @@ class ComposeProvider(Provider):
         """Return the image of this code, which is built if need be; empty for a clone, whose user builds it."""
         return "" if self.is_clone else files.ensure_image(self.project, progress)
 
+    @override
     def start_containers(self) -> None:
         if self.project.is_one_off:  # it has the engine's socket, but no Compose
             self.stack.issue_credentials()
@@ -200,6 +215,7 @@ class ComposeProvider(Provider):
 
     # -- changing --
 
+    @override
     def upgrade(self, progress: Progress, timeout: float) -> None:
         self.install(progress)
         components = self.stack.containers()
@@ -215,9 +231,11 @@ class ComposeProvider(Provider):
         if not self.is_clone:
             inventory.record(self.home)
 
+    @override
     def edits(self, facts: dict[str, Any], progress: Progress) -> Edits:
         return CommandEdits(self.project, facts, progress, is_clone=self.is_clone)
 
+    @override
     def write_flags(self) -> contextlib.ExitStack:
         undo = contextlib.ExitStack()
         if self.spec.config.gives_flags:
@@ -226,6 +244,7 @@ class ComposeProvider(Provider):
             files.write_control_plane(self.project.directory, self.spec)
         return undo
 
+    @override
     def distribute_credentials(self) -> None:
         """In the toolbox, hand the CAs to the service ``pki``, which issues the certificates at the next start."""
         if self.data.is_beside_data:
@@ -233,6 +252,7 @@ class ComposeProvider(Provider):
 
     # -- stopping --
 
+    @override
     def require_restartable(self, command: str) -> None:
         if not self.project.is_inside:
             return
@@ -241,10 +261,12 @@ class ComposeProvider(Provider):
         if not self.project.containers().keys() >= {"pki", "admin"}:
             raise ClusterError("the cluster lacks containers: run docker compose create first")
 
+    @override
     def outliving(self, command: str) -> str:
         is_for_admin = self.project.is_inside or toolbox.serves_admin()
         return f"docker compose run --rm admin {command}" if is_for_admin else super().outliving(command)
 
+    @override
     def shut_down(self, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
         was_running = self.is_running()
         if not self.project.name:  # Compose would go by the directory's name, which another clone may have too

@@ -3,7 +3,7 @@
 import os
 from importlib.metadata import version
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from minik8s.cluster import ClusterError, pki
 from minik8s.cluster.host.networking import ports
@@ -66,6 +66,7 @@ class ProjectRestore(Restore):
         self._provider = provider
         self._project = provider.project
 
+    @override
     def create(self) -> None:
         assert self.new_cluster
         _, options = self.new_cluster
@@ -74,6 +75,7 @@ class ProjectRestore(Restore):
         finally:
             ports.release()
 
+    @override
     def check(self, *, dry_run: bool) -> None:
         if self._project.is_inside:
             toolbox.require_containers(self._project)
@@ -84,6 +86,7 @@ class ProjectRestore(Restore):
         elif not self._run_in_toolbox(self._provider.spec, [*self._command, "--dry-run"]):
             raise ClusterError(f"cluster {self._home.name} would not be restored")
 
+    @override
     def run(self) -> None:
         spec = self._provider.spec
         if not self._project.containers():
@@ -132,6 +135,7 @@ class ProjectVolumes(Volumes):
         self._spec = Spec.load(home)
         self.other_place = f"restore it in {_SECOND_CLONE}" if toolbox.serves_admin() else "choose another --name"
 
+    @override
     def backup_header(self) -> tuple[dict[str, Any], str]:
         spec = self._spec
         size = {"nodes": spec.node_names, "etcd": spec.etcd, "apiservers": spec.apiservers}
@@ -140,6 +144,7 @@ class ProjectVolumes(Volumes):
             note = f"the registry and its contents are not in the backup: keep what you pushed. Also, {note}"
         return {"compose": size | {"service-cidr": spec.service_cidr, "project": self._project().name}}, note
 
+    @override
     def original(self, header: dict[str, Any]) -> str:
         project = self._project()
         with project.engine() as api:
@@ -153,15 +158,18 @@ class ProjectVolumes(Volumes):
     def _project(self) -> Project:
         return ComposeProvider(self._home, self._spec).project
 
+    @override
     def has_data(self) -> bool:
         """Keys do not show that: ``docker compose run`` has the service ``pki`` make them."""
         has_store = any(inventory.has_store_data(self._home.etcd(member)) for member in self._spec.members)
         return has_store or any(os.listdir(self._home.node(node)) for node in self._spec.node_names)
 
+    @override
     def release(self) -> None:
         stack = ComposeProvider(self._home, self._spec).stack
         stack.stop([name for name in stack.states() if name != "admin" or _KEEP_ADMIN not in os.environ])
 
+    @override
     def move_in(self, staged: Home, aside: Path) -> str:
         toolbox.copy_authorities(toolbox.PKI, aside / "pki")
         toolbox.copy_authorities(staged.pki, toolbox.PKI)

@@ -28,7 +28,7 @@ POLL_SECONDS = 0.5
 _STAGE_POLL_SECONDS = 0.25
 
 #: The field ``State`` of a container; empty if there is none.
-_State = dict[str, Any]
+type _State = dict[str, Any]
 
 
 class Actions:

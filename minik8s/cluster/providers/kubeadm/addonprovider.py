@@ -1,6 +1,7 @@
 """The provider of a cluster whose components are the supervisor's processes, and whose add-ons run in pods."""
 
 import asyncio
+from typing import override
 
 from minik8s.cluster.deadline import Deadline
 from minik8s.cluster.progress import Progress
@@ -16,14 +17,17 @@ class AddonPodsProvider(SupervisedProvider):
         super().__init__(home, spec)
         self.addons = addons.Addons(spec, home)
 
+    @override
     async def install_addons(self, client: Client, progress: Progress) -> None:
         await addons.install(self.addons.objects(), client, progress)
 
+    @override
     async def await_addons(
         self, client: Client, began: float, alive: set[str], deadline: Deadline, progress: Progress
     ) -> None:
         await self.addons.await_pods(client, began, alive, deadline, progress)
 
+    @override
     def upgrade(self, progress: Progress, timeout: float) -> None:
         self.upgrade_components(progress, timeout)
         asyncio.run(self.addons.restart(progress))

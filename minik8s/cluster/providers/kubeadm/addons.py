@@ -3,6 +3,7 @@
 import asyncio
 from datetime import UTC, datetime
 from functools import partial
+from typing import override
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -66,6 +67,7 @@ class Addons:
 class KubeadmAddons(Addons):
     """The same on nodes with files of their own, with the proxy's DaemonSet. The static pods are awaited too."""
 
+    @override
     def objects(self) -> list[Object]:
         spec = self.spec
         deployments = self._deployments(partial(manifests.pod_from_node, spec), {"dnsPolicy": "Default"})
@@ -73,12 +75,14 @@ class KubeadmAddons(Addons):
             return deployments
         return manifests.proxy(spec, plan.flags(spec, self.home)[f"proxy-{plan.control_plane(spec)}"]) + deployments
 
+    @override
     def wanted_pods(self) -> set[str]:
         static = {f"{name} on {plan.control_plane(self.spec)}" for name in _CONTROL_PLANE}
         nodes = [] if isinstance(self.spec.network, Rootless) else self.spec.node_names
         proxies = {f"kube-proxy on {node}" for node in nodes}
         return static | proxies | super().wanted_pods()
 
+    @override
     async def await_pods(
         self, client: Client, began: float, alive: set[str], deadline: Deadline, progress: Progress
     ) -> None:
@@ -92,6 +96,7 @@ class KubeadmAddons(Addons):
                 "without root there is no DaemonSet kube-proxy: the proxies run as processes, see mk8s status"
             )
 
+    @override
     async def restart(self, progress: Progress) -> None:
         config = Config.load(str(self.home.own_kubeconfig))._replace(server=plan.api_url(self.spec))
         async with Client(config, user_agent="mk8s-upgrade") as client:

@@ -25,7 +25,7 @@ _CLUSTER_CA = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt"
 _DNS_PORTS = (("dns", "UDP", 53), ("dns-tcp", "TCP", 53), ("metrics", "TCP", 9153))
 
 #: Returns the spec of a pod from its name, a command that is one of our programs, and further fields of its container.
-PodBuilder = Callable[[str, list[str], dict[str, object]], Object]
+type PodBuilder = Callable[[str, list[str], dict[str, object]], Object]
 
 
 def proxy(spec: Spec, flags: Flags) -> list[Object]:

@@ -5,6 +5,7 @@ import contextlib
 import os
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import override
 from urllib.parse import urlsplit
 
 from minik8s.cluster import ClusterError
@@ -36,19 +37,23 @@ class KubeadmComponents(parts.SupervisedComponents):
         self._cluster = cluster
         self._pods = pods
 
+    @override
     def states(self) -> dict[str, str]:
         states = super().states()
         return dict.fromkeys(self.start_counts(), DOWN) | states if self._cluster.is_running() else states
 
+    @override
     def records(self) -> dict[str, pidfile.Record]:
         return super().records() | self._pods.records()
 
+    @override
     def start_counts(self) -> dict[str, int]:
         """A container's log is named by the number of its restarts."""
         return {
             name: int(log.stem) + 1 for name, pod in self._pods.by_component().items() if (log := self._pods.log(pod))
         }
 
+    @override
     async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
         records = self.records()
 
@@ -66,6 +71,7 @@ class KubeadmComponents(parts.SupervisedComponents):
         return await super().health(silent, problems) + in_pods
 
     @contextlib.contextmanager
+    @override
     def stopped(self, components: list[str]) -> Iterator[bool]:
         if self._cluster.is_running():
             raise ClusterError(
@@ -74,6 +80,7 @@ class KubeadmComponents(parts.SupervisedComponents):
             )
         yield False
 
+    @override
     def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
         pod = self._pods.by_component().get(component)
         if pod is None:
@@ -93,10 +100,12 @@ class KubeadmNodes(parts.SupervisedNodes):
         super().__init__(cluster)
         self._pods = pods
 
+    @override
     def require_removable(self, node: str) -> None:
         if node == control_plane(self._cluster.spec):
             raise ClusterError(f"{node} runs the control plane and holds the store, so it cannot be removed")
 
+    @override
     def copy_to_node(self, source: str, node: str, destination: str) -> int:
         """Run ``cp`` among the node's own files. It reaches the source through a descriptor."""
         self._cluster.require_running()
@@ -106,9 +115,11 @@ class KubeadmNodes(parts.SupervisedNodes):
         command = ["sh", "-c", _COPY, "cp", f"/proc/self/fd/{descriptor}/{name}", destination]
         return shell.run_among_own_files(node, command, self._pods.namespaces(node), None)
 
+    @override
     def namespaces(self, node: str) -> dict[str, str]:
         return {kind: path for kind, path in self._pods.namespaces(node).items() if kind != "mnt"}
 
+    @override
     def enter(self, node: str, command: list[str], config: InCluster) -> int:
         """Log in to the node. A program with a service account is the user's own, and keeps the machine's files."""
         if config.account:
@@ -121,6 +132,7 @@ class KubeadmFaults(parts.SupervisedFaults):
         super().__init__(cluster, components)
         self._pods = pods
 
+    @override
     def restarter(self, component: str) -> str:
         return "its kubelet" if component in self._pods.by_component() else super().restarter(component)
 
@@ -130,11 +142,13 @@ class KubeadmLogs(parts.SupervisedLogs):
         super().__init__(home)
         self._pods = pods
 
+    @override
     def logged(self) -> list[str]:
         return sorted(
             [*super().logged(), *(name for name, pod in self._pods.by_component().items() if self._pods.log(pod))]
         )
 
+    @override
     def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
         pod = self._pods.by_component().get(component)
         if pod and (log := self._pods.log(pod)):
@@ -144,6 +158,7 @@ class KubeadmLogs(parts.SupervisedLogs):
 
 
 class KubeadmData(parts.SupervisedData):
+    @override
     def members(self) -> dict[str, Member]:
         node = control_plane(self._spec)
         address = self._spec.node_address(node)
@@ -154,16 +169,19 @@ class KubeadmData(parts.SupervisedData):
 
 
 class KubeadmAdvice(parts.SupervisedAdvice):
+    @override
     def repair_advice(self) -> str:
         """Only a running node has a shell, from which to undo the change that keeps it from starting."""
         return checks.advice(self._cluster.spec)
 
+    @override
     def editable_flags(self, component: str) -> list[str]:
         if component not in STATIC_PODS:
             return super().editable_flags(component)
         node_files = filesystem.directory_of(self._cluster.home, control_plane(self._cluster.spec))
         return staticpods.arguments(node_files, STATIC_PODS[component])
 
+    @override
     def flag_advice(self, component: str) -> str:
         if component not in STATIC_PODS:
             return super().flag_advice(component)

@@ -3,6 +3,7 @@
 import asyncio
 import signal
 from functools import partial
+from typing import override
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster import ClusterError
@@ -32,13 +33,16 @@ class KubeadmProvider(AddonPodsProvider):
         self.data = parts.KubeadmData(home, spec)
         self.advice = parts.KubeadmAdvice(self)
 
+    @override
     def preflight(self, startup: Startup) -> None:
         checks.check(self.spec, startup.stored, startup.netns_error, is_running=self.is_running())
         super().preflight(startup)
 
+    @override
     def provision_nodes(self, startup: Startup) -> None:
         provision.provision(self.spec, self.home, startup.progress)
 
+    @override
     def distribute_credentials(self) -> None:
         provision.refresh(self.spec, self.home)
         if (self.home.run / credentials.OUTDATED).exists():  # the supervisor replaces only its own processes
@@ -46,6 +50,7 @@ class KubeadmProvider(AddonPodsProvider):
                 if name in STATIC_PODS:
                     record.kill(signal.SIGTERM)
 
+    @override
     def upgrade_components(self, progress: Progress, timeout: float) -> None:
         installation = programs.find(self.spec)
         for node in self.spec.node_names:
@@ -64,6 +69,7 @@ class KubeadmProvider(AddonPodsProvider):
         record = self._pods.records().get(name)
         return probe.health(record.pid, self._pods.readyz(name)) if record and record.pid != previous else "down"
 
+    @override
     def shutdown_order(self) -> list[list[str]]:
         """Pods may need the control plane until they have stopped."""
         last = control_plane(self.spec)

@@ -24,7 +24,7 @@ _ETCD_DATA = "/var/lib/etcd"
 _NODE_CRITICAL = 2_000_001_000
 
 #: Volumes by name. Each is a path, the same on the node and in the container, and a hostPath type.
-Volumes = dict[str, tuple[str, str]]
+type Volumes = dict[str, tuple[str, str]]
 
 
 def manifests(spec: Spec, home: Home, flags: dict[str, Flags]) -> dict[str, Object]:

@@ -4,6 +4,7 @@ import contextlib
 import signal
 from collections.abc import Iterator
 from functools import partial
+from typing import override
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.incluster import InCluster
@@ -49,6 +50,7 @@ class SupervisedComponents(Components):
         self._home = home
         self._spec = spec
 
+    @override
     def states(self) -> dict[str, str]:
         return {name: _state(record) for name, record in self.records().items()}
 
@@ -60,10 +62,12 @@ class SupervisedComponents(Components):
         plan = full_plan(self._spec, self._home)
         return plan.processes + [process for process in plan.on_demand if pidfile.running(self._home, process.name)]
 
+    @override
     async def health(self, silent: dict[str, str], problems: list[str]) -> list[Row]:
         return await processtable.rows(self._home, self._spec, self.processes(), silent, problems)
 
     @contextlib.contextmanager
+    @override
     def stopped(self, components: list[str]) -> Iterator[bool]:
         home = self._home
         if not control.supervisor_alive(home):
@@ -78,6 +82,7 @@ class SupervisedComponents(Components):
         finally:
             control.ask_once(home, {"do": "reload", "as_it_is": True})
 
+    @override
     def foreground(self, component: str, debug_port: int) -> contextlib.AbstractContextManager[Foreground]:
         return supervised(self._home, component, debug_port)
 
@@ -86,23 +91,28 @@ class SupervisedNodes(Nodes):
     def __init__(self, cluster: Handle) -> None:
         self._cluster = cluster
 
+    @override
     def require_resizable(self) -> None:
         if isinstance(self._cluster.spec.role, Joined):
             raise ClusterError("a machine that joined has one node: to add another, join another machine")
         if not pidfile.running(self._cluster.home, "supervisor"):
             raise ClusterError(f"cluster {self._cluster.home.name} does not run: {self._cluster.start_command}")
 
+    @override
     def require_removable(self, node: str) -> None:
         """The control plane needs no node."""
 
+    @override
     def remove_node(self, node: str) -> None:
         self._cluster.in_network(partial(teardown.remove_node, self._cluster.home, self._cluster.spec, node))
 
+    @override
     def copy_to_node(self, source: str, node: str, destination: str) -> int:
         from minik8s.cluster.providers.supervisor import hostpaths  # noqa: PLC0415
 
         return hostpaths.copy(self._cluster.spec, self._cluster.home, source, node, destination)
 
+    @override
     def network(self, node: str) -> InCluster:
         spec = self._cluster.spec
         if isinstance(spec.role, Joined):
@@ -112,11 +122,13 @@ class SupervisedNodes(Nodes):
         ranges = [spec.subnet, *spec.cluster_cidrs.split(","), *spec.service_cidrs.split(",")]
         return InCluster(server, spec.node_address(node), nameserver, ranges)
 
+    @override
     def namespaces(self, node: str) -> dict[str, str]:
         from minik8s.cluster.providers.supervisor import shell  # noqa: PLC0415
 
         return shell.namespaces_of(self._cluster.home, node)
 
+    @override
     def enter(self, node: str, command: list[str], config: InCluster) -> int:
         from minik8s.cluster.providers.supervisor import shell  # noqa: PLC0415
 
@@ -130,6 +142,7 @@ class SupervisedFaults(Faults):
         self._cluster = cluster
         self._components = components
 
+    @override
     def signal(self, component: str, number: int) -> int:
         record = self._components.records().get(component)
         if record is None or not record.kill(number):
@@ -140,12 +153,15 @@ class SupervisedFaults(Faults):
             raise ClusterError(f"{component} (pid {record.pid}) has not reacted to {name} in {_SIGNAL_TIMEOUT:g} s")
         return record.pid
 
+    @override
     def restarter(self, component: str) -> str:
         return "the supervisor"
 
+    @override
     def reboot(self, node: str) -> None:
         self._cluster.in_network(partial(teardown.reboot, self._cluster.home, self._cluster.spec, node))
 
+    @override
     def set_connected(self, node: str, *, connected: bool) -> bool:
         spec = self._cluster.spec
         if not isinstance(spec.network, Bridged):
@@ -167,6 +183,7 @@ class SupervisedFaults(Faults):
 
         return self._cluster.in_network(change)
 
+    @override
     def partitioned(self) -> list[str]:
         spec = self._cluster.spec
         if not isinstance(spec.network, Bridged) or not self._cluster.is_running():
@@ -180,9 +197,11 @@ class SupervisedLogs(Logs):
     def __init__(self, home: Home) -> None:
         self._home = home
 
+    @override
     def logged(self) -> list[str]:
         return sorted(path.stem for path in self._home.logs.glob("*.log"))
 
+    @override
     def log(self, component: str, *, tail: int = -1, follow: bool = False) -> Iterator[bytes]:
         return logfile.read(self._home.log(component), tail=tail, follow=follow)
 
@@ -192,9 +211,11 @@ class SupervisedData(Data):
         self._home = home
         self._spec = spec
 
+    @override
     def make_room(self) -> None:
         """No container is needed to reach the data."""
 
+    @override
     def members(self) -> dict[str, Member]:
         spec = self._spec
         members = {}
@@ -210,23 +231,29 @@ class SupervisedAdvice(Advice):
         self._cluster = cluster
 
     @property
+    @override
     def limitations(self) -> str:
         return self._cluster.spec.limitations
 
     @property
+    @override
     def data_place(self) -> str:
         return str(self._cluster.home.path)
 
+    @override
     def editable_flags(self, component: str) -> list[str]:
         return [flag for flags in self._cluster.spec.config.flags.values() for flag in flags]
 
+    @override
     def flag_advice(self, component: str) -> str:
         command = f"{self._cluster.start_command} --config FILE"
         return f"if a flag is wrong, correct it in the cluster's file, and run: {command}"
 
+    @override
     def network_overlaps(self) -> list[str]:
         return overlaps.problems(self._cluster.spec)
 
+    @override
     def disk_problem(self) -> str:
         return disk.problem(self._cluster.home)
 

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from functools import partial
+from typing import override
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cluster.host.networking import rootless
@@ -34,33 +35,42 @@ class SupervisedProvider(Provider):
         self.advice = parts.SupervisedAdvice(self)
 
     @property
+    @override
     def spec(self) -> Spec:
         return self._spec
 
     @property
+    @override
     def shares_host_network(self) -> bool:
         return not self.spec.network.has_pod_network
 
+    @override
     def is_running(self) -> bool:
         return any(pidfile.running(self.home, name) for name in self.home.processes_recorded())
 
+    @override
     def running_releases(self) -> list[str]:
         return releases.running(self.home)
 
+    @override
     def size_on_disk(self) -> int:
         return inventory.Inventory(self.home).size()
 
+    @override
     def in_network[T](self, work: Callable[[], T]) -> T:
         if not isinstance(self.spec.network, Rootless) or not self.is_running():
             return work()
         return rootless.inside_host_network(self.home, work)
 
+    @override
     def complete_spec(self) -> None:
         provision.complete_spec(self.spec, self.home)
 
+    @override
     def preflight(self, startup: Startup) -> None:
         provision.preflight(startup)
 
+    @override
     def launch(self, startup: Startup, *, is_running: bool) -> Launch:
         return provision.Actions(startup, self.provision_nodes).listed()
 
@@ -70,6 +80,7 @@ class SupervisedProvider(Provider):
         for node in self.spec.node_names:
             self.home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
 
+    @override
     def upgrade(self, progress: Progress, timeout: float) -> None:
         client = HealthClient(self.home)
         for process in sorted(self.components.processes(), key=lambda process: process.tier):
@@ -78,6 +89,7 @@ class SupervisedProvider(Provider):
             asyncio.run(await_healthy(process.name, partial(client.ask, process), log, progress, timeout))
             progress.done(f"{process.name} runs {process.program or BUILD}")
 
+    @override
     def shut_down(self, progress: Progress, grace_period: float | None, *, purge: bool) -> bool:
         return teardown.shut_down(self.home, self.spec, self.shutdown_order(), progress, grace_period, purge=purge)
 

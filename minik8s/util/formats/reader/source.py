@@ -5,7 +5,7 @@ package raise.
 import os
 import re
 from collections.abc import Sequence
-from typing import IO, NamedTuple
+from typing import IO, NamedTuple, override
 
 MAX_BYTES = 64 << 20
 #: Levels of nesting. Python's stack and orjson's encoder end long before Go's limit of 10,000.
@@ -45,6 +45,7 @@ class ReadError(ValueError):
         """The message without the file's name."""
         return f"line {self.line}: {self.cause}" if self.line else self.cause
 
+    @override
     def __str__(self) -> str:
         return f"{self.source}: {self.detail}" if self.source else self.detail
 

@@ -19,7 +19,7 @@ from minik8s.util.formats.reader.source import (
 )
 
 #: The fields of ``streams.Document``.
-_Document = tuple[Any, int, str, Sequence[tuple[int, str, bool]]]
+type _Document = tuple[Any, int, str, Sequence[tuple[int, str, bool]]]
 
 
 def line_of(text: str, first_line: int, path: Sequence[str | int]) -> int:

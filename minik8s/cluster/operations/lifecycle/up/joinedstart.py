@@ -1,5 +1,7 @@
 """The start of a machine that has joined a cluster."""
 
+from typing import override
+
 from minik8s.cluster.deadline import STALL_TIMEOUT
 from minik8s.cluster.operations.lifecycle import joining
 from minik8s.cluster.operations.lifecycle.joinedlaunch import Actions
@@ -19,12 +21,14 @@ class JoinedStart(Start):
         actions = Actions(startup.home, spec, startup.progress, prepare, adopt_running=startup.options.adopt_running)
         super().__init__(diagnosis, startup, list(map(phase_of, actions.listed())), was_running=was_running)
 
+    @override
     def _begin(self, first_step: Step) -> None:
         startup = self.startup
         if startup.spec != startup.stored:
             startup.spec.save(startup.home)
         super()._begin(first_step)
 
+    @override
     def _wait(self) -> None:
         startup = self.startup
         startup.launched = True

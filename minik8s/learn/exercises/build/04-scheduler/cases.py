@@ -19,7 +19,7 @@ UNITS = {"cpu": "m", "memory": "Mi", DISK: "Mi", GPU: "", "pods": ""}
 #: Scores may be rounded in any way, so a node within this many points of the best is as good.
 ROUNDING = 2
 
-Amounts = dict[str, int]
+type Amounts = dict[str, int]
 
 
 def quantities(amounts: Amounts) -> dict[str, str]:

@@ -31,7 +31,7 @@ MODULES = ("comment", "statistic", "recent", "tcp", "udp", "sctp")
 MAX_DEPTH = 16
 
 #: A rule's options and their values. A negated option is under ``!`` and its name.
-Rule = dict[str, str]
+type Rule = dict[str, str]
 
 
 def parse(line: str) -> Rule:
