@@ -62,17 +62,12 @@ def main(argv: list[str] | None = None) -> int:
 
 def _run(config: ServerConfig) -> int:
     from minik8s.componentbase import debugging, heap, liveness
+    from minik8s.componentbase.eventloop import EventLoop
     from minik8s.componentbase.logs import log_unless_disconnected
 
     debugging.set_up()
     heap.skip_collection_at_exit()
-    try:
-        import uvloop
-
-        runner = asyncio.Runner(loop_factory=uvloop.new_event_loop)
-    except ImportError:  # an optional speed-up: the standard loop does the same
-        runner = asyncio.Runner()
-    with liveness.watched(), runner:
+    with liveness.watched(), asyncio.Runner(loop_factory=EventLoop) as runner:
         runner.get_loop().set_exception_handler(log_unless_disconnected)
         return runner.run(serve(config))
 

@@ -137,7 +137,10 @@ def concurrent[**P, T](
             return await part(session, *args, **kwargs)
         import asyncio  # noqa: PLC0415
 
+        from minik8s.util.threads import ThreadPerJob  # noqa: PLC0415
+
         async def on_loop() -> T:
+            asyncio.get_running_loop().set_default_executor(ThreadPerJob())
             inner = Session(session.options, concurrent=True)
             inner.warned = session.warned
             if "config" in session.__dict__:  # a cluster that starts or stops meanwhile must not change the target

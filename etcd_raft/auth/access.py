@@ -3,6 +3,7 @@
 import asyncio
 import os
 from collections.abc import Iterable, Iterator
+from functools import cached_property
 from typing import Any
 
 from minik8s.etcd_raft.auth.users import READ, WRITE, hash_password
@@ -11,6 +12,7 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.internal_pb2 import Request
 from minik8s.etcd_raft.server.services import Services, current_user
 
+_CONCURRENT_PASSWORD_CHECKS = 4
 # Methods that need the root role when authentication is enabled. Auth's own methods check it themselves.
 ADMINISTRATION = frozenset(
     {"Compact", "MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote", "MoveLeader", "Downgrade"}
@@ -25,6 +27,11 @@ _AUTHENTICATED = frozenset(
 
 class Auth(Services):
     """etcd's ``Auth`` service, which manages users and roles and issues tokens."""
+
+    @cached_property
+    def _password_checks(self) -> asyncio.Semaphore:
+        """Limits the CPUs and the memory that clients can occupy before they are authenticated."""
+        return asyncio.Semaphore(_CONCURRENT_PASSWORD_CHECKS)
 
     async def _change(self, response: Any, **operation: Any) -> bytes:
         """Require the root role, replicate the operation, and return an empty response of the given type."""
@@ -50,7 +57,8 @@ class Auth(Services):
     async def authenticate(self, request: Any) -> bytes:
         await self.node.linearizable()  # so that a password changed through another member is rejected
         # Password hashing is slow by design, so keep it off the event loop.
-        token = await asyncio.to_thread(self.state.auth.token_for, request.name, request.password)
+        async with self._password_checks:
+            token = await asyncio.to_thread(self.state.auth.token_for, request.name, request.password)
         return self._reply(pb.AuthenticateResponse, token=token)
 
     async def user_add(self, request: Any) -> bytes:

@@ -22,7 +22,6 @@ from minik8s.etcd_raft.buckets import NETWORK
 from minik8s.etcd_raft.mvcc.errors import StoreError
 from minik8s.etcd_raft.raft.codec import decode_message, encode_message
 from minik8s.etcd_raft.raft.messages import Message, MessageType
-from minik8s.etcd_raft.server import lookup
 from minik8s.etcd_raft.server.config import address
 from minik8s.etcd_raft.tlsinfo import TLS, client_context, server_context
 from minik8s.util import wait
@@ -295,7 +294,7 @@ class Transport:
         host, port = address(url)
         context = self._client_context() if url.startswith("https") else None
         async with asyncio.timeout(_CONNECT_SECONDS):
-            reader, writer = await lookup.open_connection(host, port, context)
+            reader, writer = await asyncio.open_connection(host, port, ssl=context)
             # Like etcd's peer deadlines. Without this, TCP's retransmission back-off delays recovery after a
             # partition.
             raw_socket = writer.get_extra_info("socket")

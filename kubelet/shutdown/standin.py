@@ -12,7 +12,6 @@ import os
 import sys
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -33,6 +32,7 @@ from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.shim.processes import start_time
 from minik8s.kubelet.criapi import NotFound
 from minik8s.util import wait
+from minik8s.util.threads import ThreadPerJob
 
 _POLL_SECONDS = 0.05
 
@@ -82,7 +82,7 @@ async def _running(endpoint: str, root_dir: str) -> AsyncIterator[list[_Running]
         with contextlib.closing(docker.APIClient(base_url=endpoint.removeprefix("docker+"), version="auto")) as api:
             selector = [f"{objects.ROOT_DIR}={os.path.realpath(root_dir)}", f"{objects.TYPE}=container"]
             entries = api.containers(filters={"label": selector})
-            asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(len(entries) + 1))
+            asyncio.get_running_loop().set_default_executor(ThreadPerJob())
             yield [
                 _Running(*objects.given(entry["Labels"]), partial(asyncio.to_thread, api.stop, entry["Id"]))
                 for entry in entries

@@ -19,13 +19,13 @@ log = logging.getLogger(__name__)
 
 
 def run(work: Coroutine[Any, Any, int | None]) -> int:
-    """Run the coroutine ``work`` on uvloop, and return the process's exit code.
+    """Run the coroutine ``work`` on an event loop (:mod:`.eventloop`), and return the process's exit code.
 
     The first SIGTERM or SIGINT cancels it, so that its ``finally`` blocks run, and the code is then 0. An OSError,
     such as a port in use, is logged in one line and gives 1. Otherwise the code is the result of ``work``, or 0 for
     None. A process whose loop is blocked, or that does not finish stopping, exits with 1 (:mod:`.liveness`).
     """
-    import uvloop  # noqa: PLC0415 - a command that only imports a component's module does not load it
+    from minik8s.componentbase.eventloop import EventLoop  # noqa: PLC0415 - commands that import us need no uvloop
 
     debugging.set_up()  # lets an editor's debugger attach, if that was asked for
     heap.skip_collection_at_exit()
@@ -56,7 +56,7 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
 
     previous_handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
     try:
-        with liveness.watched(), cleanup, asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        with liveness.watched(), cleanup, asyncio.Runner(loop_factory=EventLoop) as runner:
             return runner.run(supervised())
     except OSError as error:
         log.error("%s", exitcause.describe(error))

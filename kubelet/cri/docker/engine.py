@@ -1,9 +1,12 @@
-"""Calls the Docker Engine API. The ``docker`` package is synchronous, so its calls run in a thread pool."""
+"""Calls the Docker Engine API. The ``docker`` package is synchronous, so each of its calls runs in a thread.
+
+Each method of the API has a queue of its own. A list of containers thus never waits for starts, removals or loads.
+"""
 
 import asyncio
 import re
+from collections import defaultdict
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import IO, Any
 from urllib.parse import quote
@@ -17,8 +20,9 @@ from minik8s.kubelet.cri.docker.streams import EngineStream, get_json, request
 from minik8s.kubelet.criapi import NotFound
 from minik8s.kubelet.images import progress
 from minik8s.kubelet.images.logins import attempts
+from minik8s.util.threads import ThreadPerJob
 
-_THREADS = 8
+_CALLS_PER_METHOD = 8
 _TIMEOUT_SECONDS = 120
 _STALLED_SECONDS = 300.0  # a pull without any progress for this long is cancelled, as containerd's default has it
 _DOWNLOADED = ("Verifying Checksum", "Download complete", "Extracting", "Pull complete")
@@ -57,12 +61,12 @@ class Engine:
         self.is_podman = False
         self._info: dict[str, Any] = {}
         self._api: Any = None
-        self._threads: ThreadPoolExecutor | None = None
+        self._threads: ThreadPerJob | None = None
+        self._turns: defaultdict[str, asyncio.Semaphore] = defaultdict(lambda: asyncio.Semaphore(_CALLS_PER_METHOD))
 
     async def start(self) -> None:
         """Connect to the engine; raise :class:`RuntimeServiceError` if it is unreachable."""
-        if self._threads is None:
-            self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="docker")
+        self._threads = ThreadPerJob()
         try:
             async with asyncio.timeout(_TIMEOUT_SECONDS):
                 stream = await request(self.endpoint, "GET", "/version")
@@ -76,11 +80,11 @@ class Engine:
             raise RuntimeServiceError(f"{self.endpoint} does not answer as a Docker engine: {error!r}") from error
         self.kernel_version = info.get("KernelVersion", "")
         self.is_podman = any(part.get("Name") == "Podman Engine" for part in info.get("Components") or ())
-        self._api = await self._in_thread(self._connect)
+        self._api = await self._in_thread("connect", self._connect)
 
     def _connect(self) -> Any:
         try:
-            api = docker.APIClient(self.endpoint, self.api_version, _TIMEOUT_SECONDS, max_pool_size=_THREADS)
+            api = docker.APIClient(self.endpoint, self.api_version, _TIMEOUT_SECONDS, max_pool_size=_CALLS_PER_METHOD)
         except docker.errors.DockerException as error:
             raise RuntimeServiceError(f"cannot use the Docker engine at {self.endpoint}: {error}") from error
         api.trust_env = False  # never through the environment's proxy
@@ -100,14 +104,16 @@ class Engine:
         """Whether a followed log is complete when it ends. Before Docker 23, its last entries may be missing."""
         return _major_minor(self.api_version) >= (1, 42) and not self.is_podman
 
-    async def _in_thread(self, function: Callable[..., Any], *arguments: Any) -> Any:
-        if self._threads is None:
-            raise RuntimeServiceError("the connection to the Docker engine is not open")
-        return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
+    async def _in_thread(self, method: str, function: Callable[..., Any], *arguments: Any) -> Any:
+        """Run ``function`` once it has its turn among the calls of ``method``."""
+        async with self._turns[method]:
+            if self._threads is None:
+                raise RuntimeServiceError("the connection to the Docker engine is not open")
+            return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
 
     async def call(self, method: str, *arguments: Any, **options: Any) -> Any:
         """Call ``docker.APIClient.<method>`` in a thread, translating its errors to CRI's."""
-        return await self._in_thread(self._call, method, arguments, options)
+        return await self._in_thread(method, self._call, method, arguments, options)
 
     async def info(self) -> dict[str, Any]:
         """Return what the engine says of itself and its machine. That is slow, so it is asked once."""
@@ -119,14 +125,14 @@ class Engine:
         return "name=apparmor" in ((await self.info()).get("SecurityOptions") or ())
 
     async def call_if_wanted(self, method: str, *arguments: Any) -> Any:
-        """Like :meth:`call`, but drop the call if its pod is deleted while it waits for a thread."""
+        """Like :meth:`call`, but drop the call if its pod is deleted while it waits for its turn."""
         check = unwanted.current_check()
 
         def call() -> Any:
             check()
             return self._call(method, arguments, {})
 
-        return await self._in_thread(call)
+        return await self._in_thread(method, call)
 
     def _call(self, method: str, arguments: tuple[Any, ...], options: dict[str, Any]) -> Any:
         try:
@@ -212,12 +218,12 @@ class Engine:
         the name's last image, just as the new one is being unpacked on them. A second load unpacks those too.
         """
         try:
-            return await self._in_thread(self._load, archive)
+            return await self._in_thread("load_image", self._load, archive)
         except RuntimeServiceError as error:
             if not _COLLECTED_PARENT.search(str(error)):
                 raise
         archive.seek(0)
-        return await self._in_thread(self._load, archive)
+        return await self._in_thread("load_image", self._load, archive)
 
     def _load(self, archive: IO[bytes]) -> list[str]:
         loaded = []
@@ -235,6 +241,4 @@ class Engine:
         if self._api is not None:
             self._api.close()
             self._api = None
-        if self._threads is not None:
-            self._threads.shutdown(wait=False, cancel_futures=True)
-            self._threads = None
+        self._threads = None

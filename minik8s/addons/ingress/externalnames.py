@@ -3,8 +3,11 @@
 import asyncio
 import socket
 from collections.abc import Callable, Container
+from concurrent.futures import Future
+from functools import partial
 
 from minik8s.net.hostaddress import HOST_NAMES
+from minik8s.util import threads
 from minik8s.util.linux import netns
 
 #: How long an answer is used, as in cluster DNS, and the pause after a failure.
@@ -39,12 +42,19 @@ class ExternalNames:
     async def _follow(self, name: str) -> None:
         host = self._host_address if name in HOST_NAMES and self._host_address else name
         while True:
-            # The machine's resolver may listen on its loopback, which the gateway's namespace cannot reach.
-            addresses = await asyncio.get_running_loop().run_in_executor(netns.machine_network(), _resolve, host)
+            addresses = await asyncio.wrap_future(_start_lookup(host))
             if addresses is not None and addresses != self._addresses.get(name, []):
                 self._addresses[name] = addresses
                 self._changed(name)
             await asyncio.sleep(_REFRESH_SECONDS if addresses else _RETRY_SECONDS)
+
+
+def _start_lookup(host: str) -> Future[list[str] | None]:
+    """Give the lookup a thread of its own, which has the network of the thread that starts it."""
+    start = partial(threads.start_daemon, partial(_resolve, host))
+    # The machine's resolver may listen on its loopback, which the gateway's namespace cannot reach.
+    machine = netns.machine_network()
+    return machine.submit(start).result() if machine else start()
 
 
 def _resolve(host: str) -> list[str] | None:

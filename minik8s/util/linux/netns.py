@@ -88,7 +88,7 @@ def enter_deferred() -> None:
 
 def machine_network() -> Executor | None:
     """Return the executor whose thread runs in the host's network namespace, or None if :func:`keep_machine_network`
-    was not called.
+    was not called. It has one thread, so a job that can take long must start another there, which inherits the network.
     """
     return _machine
 

@@ -466,12 +466,12 @@ async def test_a_sandbox_whose_pod_is_deleted_in_the_queue_never_reaches_the_eng
         if name != method:
             return await call_if_wanted(name, *arguments)
         released = threading.Event()
-        for _ in range(engine_module._THREADS):
-            engine._threads.submit(released.wait)
+        busy = asyncio.gather(*(engine._in_thread(name, released.wait) for _ in range(engine_module._CALLS_PER_METHOD)))
         queued = asyncio.create_task(call_if_wanted(name, *arguments))
         await asyncio.sleep(0)
         pod.interrupt()
         released.set()
+        await busy
         return await queued
 
     monkeypatch.setattr(engine, "call_if_wanted", delete_while_all_threads_are_busy)
@@ -479,6 +479,22 @@ async def test_a_sandbox_whose_pod_is_deleted_in_the_queue_never_reaches_the_eng
         await runtime.run_pod_sandbox(POD)
     changes = ("/containers/create", "/containers/c/start", "/containers/c")
     assert [path for path, _, _ in fake.requests if path in changes] == sent
+
+
+async def test_slow_starts_and_removals_hold_up_no_list_of_containers(docker, monkeypatch):
+    _, runtime, _ = docker
+    engine = runtime._engine
+    released = threading.Event()
+    for method in ("start", "remove_container"):
+        monkeypatch.setattr(engine._api, method, lambda _id: released.wait())
+    slow = asyncio.gather(*(engine.call(method, "c") for method in ("start", "remove_container") * 40))
+    await asyncio.sleep(0)
+    try:
+        async with asyncio.timeout(30):
+            assert await runtime.list_containers() == []
+    finally:
+        released.set()
+        await slow
 
 
 @pytest.mark.parametrize("size", [1000, 16400, 100_000])
