@@ -49,6 +49,7 @@ _DNS_PORT = 53
 
 _is_inside = False
 
+_PR_SET_PDEATHSIG = 1
 _PR_CAP_AMBIENT = 47
 _PR_CAP_AMBIENT_RAISE = 2
 _CAPABILITY_VERSION = 0x20080522
@@ -57,6 +58,8 @@ _MAX_CAPABILITIES = 64
 _PERMITTED = 1
 _INHERITABLE = 2
 _CAPABILITY_FIELDS = 3
+#: The errors of a machine that allows namespaces, but has run out of something.
+_SHORTAGES = (errno.EAGAIN, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -84,7 +87,7 @@ def inside[T](home: Home, work: Callable[[], T], *, member: int = 0) -> T:
             else:
                 _enter(home)
         except OSError as error:
-            raise RootlessUnavailable(_forbidden(error)) from None
+            raise _unavailable("make namespaces", error) from None
         return work()
 
     return _run_in_fork(enter_and_work)
@@ -126,16 +129,16 @@ def enter_host() -> None:
 
 
 def _run_in_fork[T](work: Callable[[], T]) -> T:
-    """Run ``work`` in a child process, and return its result or raise its exception."""
+    """Run ``work`` in a child process, and return its result or raise its exception. The child dies with us."""
     reading, writing = os.pipe()
-    sys.stdout.flush()
-    sys.stderr.flush()
+    parent = os.getpid()
+    _flush_output()
     with warnings.catch_warnings():
         # Python 3.12 warns about forking with threads, which a test runner has. The child does not depend on them.
         warnings.simplefilter("ignore", DeprecationWarning)
         pid = os.fork()
     if not pid:
-        _send_result(work, writing)
+        _send_result(work, writing, parent)
     os.close(writing)
     with open(reading, "rb") as pipe_end:
         while True:
@@ -145,18 +148,30 @@ def _run_in_fork[T](work: Callable[[], T]) -> T:
             except KeyboardInterrupt:  # forward it to the child
                 ignores_sigint = signal.getsignal(signal.SIGINT) == signal.SIG_IGN  # as a script's background job does
                 os.kill(pid, signal.SIGTERM if ignores_sigint else signal.SIGINT)
-    os.waitpid(pid, 0)
+    code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     if not pickled:
-        raise ClusterError("the helper process in the cluster's namespaces was killed")
+        end = f"was killed by signal {-code}" if code < 0 else "ended without a result"
+        raise ClusterError(f"the helper process in the cluster's namespaces {end}: run the command again")
     result, error = pickle.loads(pickled)  # trusted: written by our own fork
     if error is not None:
         raise error
     return result
 
 
-def _send_result[T](work: Callable[[], T], writing: int) -> None:
+def _flush_output() -> None:
+    """Flush what a fork would print twice, or lose. A reader that has left, as ``head`` does, stops no work."""
+    for stream in (sys.stdout, sys.stderr):
+        with contextlib.suppress(OSError):
+            stream.flush()
+
+
+def _send_result[T](work: Callable[[], T], writing: int, parent: int) -> None:
     """In the child: run ``work``, write its pickled result and exception to the pipe ``writing``, and exit."""
     os.setpgid(0, 0)  # or Ctrl-C would arrive twice: from the terminal and from the parent
+    # So a SIGKILL of the command's process group misses us. Entering our own user namespace keeps this setting.
+    _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+    if os.getppid() != parent:
+        os._exit(1)
     result = None
     error = None
     try:
@@ -166,7 +181,7 @@ def _send_result[T](work: Callable[[], T], writing: int) -> None:
         if not isinstance(raised, ClusterError | KeyboardInterrupt):
             error.add_note("".join(traceback.format_exception(raised)))  # pickling drops the traceback
     try:
-        sys.stdout.flush()
+        _flush_output()
         with open(writing, "wb") as pipe_end:
             pickle.dump((result, error), pipe_end)
     finally:
@@ -192,7 +207,7 @@ def probe() -> str:
         except RootlessUnavailable as error:
             return str(error)
         except OSError as error:
-            return _forbidden(error)
+            return str(_unavailable("make namespaces", error))
         return ""
 
     return _run_in_fork(attempt)
@@ -202,28 +217,37 @@ def is_inside() -> bool:
     return _is_inside
 
 
-def _forbidden(error: object, action: str = "make namespaces") -> str:
-    cause, fix = remedies.user_namespaces()
-    return f"this machine does not let users {action} ({error})" + (f"; fix: {fix}" if cause else "")
-
-
 def _enter(home: Home) -> None:
     """Join the namespaces of one of the cluster's running processes, or else create new ones."""
     os.environ["PATH"] = search_path()
-    folder = os.getcwd()
     # Kubelets come last, because they may be in a node's own mount namespace.
     for name in ("supervisor", "guard", "published", *home.processes_recorded()):
         if record := pidfile.running(home, name):
-            _join(record.pid)
-            break
-    else:
-        _create_namespaces()
-    os.chdir(folder)
+            with _keeping_current_directory():
+                _join(record.pid)
+            return
+    _create_namespaces()
+
+
+@contextlib.contextmanager
+def _keeping_current_directory() -> Iterator[None]:
+    """Return to this directory after a change of the mount namespace, unless no relative path works in it anyway."""
+    folder = "/"
+    with contextlib.suppress(FileNotFoundError):  # it was deleted
+        folder = os.getcwd() if os.access(".", os.X_OK) else folder
+    yield
+    try:
+        os.chdir(folder)
+    except OSError as error:
+        raise ClusterError(f"the cluster cannot work in {folder} ({error.strerror}): cd to another directory") from None
 
 
 def _join(pid: int) -> None:
-    user_namespace = os.open(f"/proc/{pid}/ns/user", os.O_RDONLY)
-    mount_namespace = os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY)
+    try:
+        user_namespace = os.open(f"/proc/{pid}/ns/user", os.O_RDONLY)
+        mount_namespace = os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY)
+    except FileNotFoundError, ProcessLookupError:
+        raise RootlessUnavailable(f"the cluster's process {pid} has just ended: run the command again") from None
     for descriptor, flag in ((user_namespace, syscalls.CLONE_NEWUSER), (mount_namespace, syscalls.CLONE_NEWNS)):
         with _trying("enter the cluster's namespaces"):
             syscalls.setns(descriptor, flag)
@@ -309,7 +333,8 @@ def raise_ambient_capabilities() -> None:
 def _check(action: str, result: int) -> None:
     """Raise RootlessUnavailable if the C library call for ``action`` has returned an error."""
     if result != 0:
-        raise _unavailable(action, ctypes.get_errno())
+        number = ctypes.get_errno()
+        raise _unavailable(action, OSError(number, os.strerror(number)))
 
 
 @contextlib.contextmanager
@@ -318,13 +343,21 @@ def _trying(action: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise _unavailable(action, error.errno or 0) from None
+        raise _unavailable(action, error) from None
 
 
-def _unavailable(action: str, number: int) -> RootlessUnavailable:
-    reached_namespace_limit = number == errno.ENOSPC
-    reason = "see /proc/sys/user" if reached_namespace_limit else os.strerror(number)
-    return RootlessUnavailable(_forbidden(reason, action))
+def _unavailable(action: str, error: OSError) -> RootlessUnavailable:
+    if error.errno in _SHORTAGES:
+        return RootlessUnavailable(
+            f"a limit was reached in the attempt to {action} ({error.strerror}); see: mk8s doctor"
+        )
+    reached_namespace_limit = error.errno == errno.ENOSPC
+    place = f"{error.filename}: " if error.filename else ""
+    reason = "see /proc/sys/user" if reached_namespace_limit else f"{place}{error.strerror}"
+    cause, fix = remedies.user_namespaces()
+    return RootlessUnavailable(
+        f"this machine does not let users {action} ({reason})" + (f"; fix: {fix}" if cause else "")
+    )
 
 
 def _create_host_network() -> None:
