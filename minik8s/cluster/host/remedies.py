@@ -105,7 +105,8 @@ def install(package: str) -> str:
     return shown(installation(package)) or f"install the package that Debian calls {package}"
 
 
-def _sysctl(name: str) -> str:
+def sysctl(name: str) -> str:
+    """Return the value of a kernel setting; empty if this kernel lacks it, or hides it."""
     try:
         return Path("/proc/sys", name.replace(".", "/")).read_text().strip()
     except OSError:
@@ -114,7 +115,7 @@ def _sysctl(name: str) -> str:
 
 def apparmor_restricts() -> bool:
     """Whether AppArmor gives user namespaces only to programs with a profile, as on Ubuntu since 24.04."""
-    return _sysctl(_APPARMOR) == "1"
+    return sysctl(_APPARMOR) == "1"
 
 
 def setting(name: str, value: int) -> tuple[Command, ...]:
@@ -125,13 +126,13 @@ def setting(name: str, value: int) -> tuple[Command, ...]:
 
 def doubling(name: str) -> tuple[Command, ...]:
     """Return the commands that double a sysctl's limit."""
-    value = _sysctl(name)
+    value = sysctl(name)
     return setting(name, max(2 * int(value), 512)) if value.isdecimal() else ()
 
 
 def user_namespace_switches() -> dict[str, tuple[Command, ...]]:
     """Return each sysctl that forbids a plain user's namespaces, and the commands that change it."""
-    return {name: setting(name, value) for name, value in _SWITCHES.items() if _sysctl(name) == "0"}
+    return {name: setting(name, value) for name, value in _SWITCHES.items() if sysctl(name) == "0"}
 
 
 def user_namespaces() -> tuple[str, str]:

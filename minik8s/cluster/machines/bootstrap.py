@@ -136,9 +136,8 @@ async def _bootstrap_control_plane(client: Client, home: Home, spec: Spec, key: 
     if (home.pki / "ca.crt").read_bytes() != trusted:
         raise ClusterError("the CA in kubeadm-certs differs from the one that discovery verified")
     if not ports.claim(port):
-        raise ClusterError(
-            f"the API server has port {port} on all machines, and here it is in use by {ports.holder(port)}"
-        )
+        cause, remedy = ports.why_unclaimed(port)
+        raise ClusterError(f"the API server has port {port} on all machines, and here it {cause}: {remedy}")
     spec.ports |= {endpoint: ports.choose(preferred, ()) for endpoint, preferred in joined.control_ports(node).items()}
     spec.ports["apiserver-0"] = port
     spec.config.joined = JoinedControlPlane(**vars(spec.joined))  # its role decides its certificates

@@ -26,7 +26,7 @@ def stranger_at(spec: Spec, home: Home, address: str, port: int) -> str:
 
 
 def _not_listening(port: int) -> str:
-    if ports.is_free(port):
+    if not ports.is_in_use(port):
         return f"the cluster does not listen on port {port}"
     return f"port {port} is in use by {ports.holder(port)}"
 

@@ -196,14 +196,16 @@ def _check_names(options: UpOptions, existing: list[str]) -> None:
 
 
 def _check_ports(options: UpOptions, already_published: Sequence[PortMapping]) -> None:
-    """Raise ClusterError if a TCP port to publish is in use by anything but this cluster."""
+    """Raise ClusterError if a port to publish cannot be opened, unless this cluster has it open."""
     ours = {mapping.listener for mapping in already_published}
-    for mapping in options.config.published:
+    # The lowest comes first, because the remedy for a privileged port covers those above it.
+    for mapping in sorted(options.config.published, key=lambda mapping: mapping.port):
         protocol, address, port, node, target = mapping
-        is_new = port > 0 and protocol == "tcp" and mapping.listener not in ours
-        if is_new and not ports.is_free(port) and not ports.can_bind(address, port):
+        if port > 0 and mapping.listener not in ours and (obstacle := ports.obstacle(port, address, protocol)):
+            name = port if protocol == "tcp" else f"{port}/{protocol}"
             raise ClusterError(
-                f"host port {port}, mapped to port {target} of {node}, is in use by {ports.holder(port)}"
+                f"host port {name}, mapped to port {target} of {node}, {obstacle.cause}: "
+                f"{obstacle.remedy}, or map another host port"
             )
 
 
