@@ -31,8 +31,12 @@ spec:
             - |
               cd "${TMPDIR:-/tmp}" && mkdir -p www && cd www || exit
               echo "<h1>Hello from $POD on $NODE</h1>" > index.html
-              if command -v python3 > /dev/null; then exec python3 -m http.server 8080; fi
-              exec busybox httpd -f -p 8080
+              server="busybox httpd -f -p 8080"
+              if command -v python3 > /dev/null; then server="python3 -m http.server 8080"; fi
+              # A container's first process gets SIGTERM only if it has a handler.
+              trap 'kill $!; exit 0' TERM
+              $server &
+              wait $!
           env:
             - name: POD
               valueFrom:
