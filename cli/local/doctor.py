@@ -97,11 +97,15 @@ def main(options: DoctorOptions) -> int:
         print("\nmk8s up will run the cluster in Docker here; the checks above are for a native cluster")
         return int(has_broken_cluster or options.strict)
     fatal = bool(fatal_checks)
+    command = "mk8s up" if system.LINUX else "mk8s up --hollow-nodes 1"
     if fatal:
-        summary = "will not start a cluster"
+        print(f"\n{command} will not start a cluster here")
+    elif findings:
+        print(f"\n{command} will start a cluster here, but:")
+        for finding in findings:
+            print(f"- {finding.brief or finding.lost or finding.condition}")
     else:
-        summary = "will run with less" if findings else "has all that it needs"
-    print(f"\nmk8s up{'' if system.LINUX else ' --hollow-nodes 1'} {summary} here")
+        print(f"\n{command} has all that it needs here")
     if has_broken_cluster:
         print("a cluster that exists does not work: see the errors above")
     return int(fatal or has_broken_cluster or (options.strict and bool(findings)))

@@ -169,8 +169,7 @@ def test_up_of_a_running_rootless_cluster_keeps_the_ports_of_an_addon_that_is_of
 
 def test_rootless_cluster_serves_on_port_80_and_resumes(plain: Running) -> None:
     said = plain.up("--nodes", "2").stdout
-    [warning] = [line for line in said.splitlines() if "warning: " in line]
-    assert "pods have no CPU or process limits" in warning
+    assert "no CPU or process limits" not in said
     plain.apply(CLIENT, *two_pages_on_port_80("web"))
     plain.kubectl("wait", "--for=condition=Available", "deployment/web", "--timeout=60s")
     plain.kubectl("wait", "--for=condition=Ready", "pod/client", "--timeout=60s")

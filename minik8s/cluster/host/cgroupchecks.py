@@ -50,6 +50,10 @@ def delegation(host: Host) -> Finding | None:
     if not (missing := cgroups.missing_controllers(root=False)):
         # Only systemd may move a process there from a login session.
         return _unusable_cgroups(cgroups.of_user_manager(hierarchies), joins=False)
+    return _undelegated(hierarchies, missing)._replace(is_told_by_pods=True)
+
+
+def _undelegated(hierarchies: cgroups.Hierarchies, missing: list[str]) -> Finding:
     if hierarchies.version != 2:
         return _lost_limits("without root, limits need cgroup v2", missing)._replace(fix=remedies.up_as_root())
     if not scope.BOOTED.is_dir():

@@ -22,7 +22,8 @@ class Finding(NamedTuple):
     - ``fatal`` makes ``up`` refuse to start.
     - ``commands`` are what ``doctor --fix`` runs as root. They are the ``fix`` unless that is given.
     - ``then`` is the step that follows the fix.
-    - ``brief`` stands for the finding in a plain user's one line of warning.
+    - ``brief`` stands for the finding in a plain user's one line of warning, and in the summary of ``doctor``.
+    - ``is_told_by_pods`` keeps ``up`` silent, because a pod that is affected gets an event, and most are not.
     """
 
     condition: str
@@ -32,6 +33,11 @@ class Finding(NamedTuple):
     commands: tuple[Command, ...] = ()
     then: str = ""
     brief: str = ""
+    is_told_by_pods: bool = False
+
+    @property
+    def summary(self) -> str:
+        return self.brief or self.lines()[0]
 
     def lines(self) -> list[str]:
         first = f"{self.condition}: {self.lost}" if self.lost else self.condition

@@ -6,6 +6,7 @@ are lost, and a fix only if what it saw implies one. Upstream: kubeadm's preflig
 ``up`` waits only for the checks that can refuse a start. It runs the others while the supervisor loads.
 """
 
+import contextlib
 import errno
 import os
 import pwd
@@ -165,7 +166,7 @@ def _subordinate_ids(host: Host) -> Finding | None:
     if other_users():  # in the cluster's namespace, which has them
         return None
     lost = "a container has one user only, so images that chown or switch users (nginx, postgres, redis) fail"
-    finding = Finding("", lost, brief="a container has one user only")
+    finding = Finding("", lost, brief="images that switch user, such as nginx, postgres and redis, will fail")
     missing = {}
     separator = " && "
     commands: tuple[Command, ...] = ()
@@ -542,16 +543,36 @@ def require(host: Host) -> dict[str, Finding]:
 
 
 def warn(host: Host, earlier: dict[str, Finding], progress: Progress) -> dict[str, Finding]:
-    """Run the checks that :func:`require` leaves out. Print and return their findings, with the ``earlier`` ones.
+    """Run the checks that :func:`require` leaves out, and return their findings with the ``earlier`` ones.
 
-    Most machines lack something for a plain user, who therefore gets one line for all.
+    Print those of which this cluster's last ``up`` did not know. So a cluster warns when it is created, and again only
+    if it loses something more. Most machines lack something for a plain user, who therefore gets one line for all.
     """
     failures = earlier | _failures(host, required=False)
-    lines = [line for finding in failures.values() for line in finding.lines()]
-    if failures and not has_root():
-        briefs = "; ".join(finding.brief or finding.lines()[0] for finding in failures.values())
-        is_fixable = any(finding.commands for finding in failures.values())
-        lines = [f"warning: {briefs} ({'fix: mk8s doctor --fix' if is_fixable else 'see: mk8s doctor'})"]
+    is_root = has_root()  # root and a plain user get different remedies
+    warnings = {
+        f"{name}, {'root' if is_root else 'rootless'}: {finding.lost}": finding
+        for name, finding in failures.items()
+        if not finding.is_told_by_pods
+    }
+    known = _exchange_record(host.home, list(warnings)) if host.home else []
+    new = [finding for key, finding in warnings.items() if key not in known]
+    lines = [line for finding in new for line in finding.lines()]
+    if new and not is_root:
+        advice = "fix: mk8s doctor --fix" if all(finding.commands for finding in new) else "see: mk8s doctor"
+        lines = [f"warning: {'; '.join(finding.summary for finding in new)} ({advice})"]
     for line in lines:
         progress.note(line)
     return failures
+
+
+def _exchange_record(home: homes.Home, warnings: list[str]) -> list[str]:
+    """Record a cluster's warnings, and return the previous ones. If the record fails, they are only repeated."""
+    record = home.run / "warnings"
+    known: list[str] = []
+    with contextlib.suppress(OSError):
+        known = record.read_text(errors="replace").splitlines()
+    if known != warnings:
+        with contextlib.suppress(OSError):
+            homes.write(record, "\n".join(warnings).encode())
+    return known

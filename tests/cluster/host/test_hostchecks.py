@@ -1,5 +1,6 @@
 """The host checks, as ``mk8s doctor`` and ``mk8s up`` print them on machines imitated by namespaces."""
 
+import io
 import os
 import shutil
 import subprocess
@@ -14,8 +15,10 @@ import pytest
 from minik8s.cli import root
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.host.findings import Finding, Host
+from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.providers.compose import provision
+from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.util import optional
 from minik8s.util.linux import xtables
@@ -397,13 +400,36 @@ def test_a_plain_user_gets_one_line_of_warning(python_on):
     )
     _, said = python_on("nobody; no_nftables; hide iptables newuidmap", "-c", code)
     [line] = said.splitlines()
-    assert "NetworkPolicies are refused; a container has one user only; pods have no CPU or process limits" in line
+    assert "NetworkPolicies are refused; images that switch user, such as nginx, postgres and redis, will fail" in line
+    assert "limits" not in line
     assert line.endswith("(fix: mk8s doctor --fix)")
     assert "sudo" not in line
 
 
+def test_a_cluster_warns_of_each_loss_once(tmp_path, monkeypatch):
+    home = Home("demo", tmp_path)
+    home.create()
+    ids = Finding("no ids", "nginx fails", commands=remedies.lingering(), brief="nginx will fail")
+    names = Finding("no server", "names do not resolve")
+    monkeypatch.setattr(hostchecks, "has_root", lambda: False)
+    monkeypatch.setattr(hostchecks, "CHECKS", ())
+
+    def warning(**found):
+        output = io.StringIO()
+        assert hostchecks.warn(Host(Spec("demo"), home=home), found, Progress(output)) == found
+        return output.getvalue().strip()
+
+    assert warning(ids=ids) == "warning: nginx will fail (fix: mk8s doctor --fix)"
+    assert warning(ids=ids._replace(condition="started without ids")) == ""
+    assert warning(ids=ids, names=names) == "warning: no server: names do not resolve (see: mk8s doctor)"
+    assert warning() == ""
+    assert warning(ids=ids, names=names).endswith("names do not resolve (see: mk8s doctor)")
+
+
 def test_strict_doctor_fails_on_a_warning(mk8s_on):
-    assert mk8s_on("no_nftables; hide iptables", "doctor", "--strict")[0] == 1
+    code, said = mk8s_on("no_nftables; hide iptables", "doctor", "--strict")
+    assert code == 1
+    assert "will start a cluster here, but:\n- no packet filter works, so NetworkPolicies are refused\n" in said
 
 
 @pytest.mark.parametrize(
