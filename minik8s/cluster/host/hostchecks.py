@@ -38,6 +38,7 @@ from minik8s.cluster.state import home as homes
 from minik8s.cluster.state.variants import Bridged, Rootless
 from minik8s.net import httpproxy, resolvconf
 from minik8s.util import optional
+from minik8s.util.formats.sizes import megabytes
 from minik8s.util.host import diskspace, system
 from minik8s.util.linux import inotify, mounts, nfttrial, xtables
 from minik8s.util.linux.privileges import has_root, other_users, outer_user
@@ -344,6 +345,13 @@ def _little_room(directory: Path) -> Finding | None:
         return Finding(f"the disk of {directory} has only {usage.f_favail} free inodes", lost, fix)
     if diskspace.shortage(directory, 0):
         return Finding(f"{directory} has little room ({diskspace.containing(directory)})", lost, fix)
+    lost = "by default, the kubelet evicts pods and starts no new ones"
+    fix = f"{fix}, or lower the kubelet's flag eviction-hard"
+    if usage.f_bavail * usage.f_frsize < (least := diskspace.EVICTION_BYTES.of(usage.f_blocks * usage.f_frsize)):
+        condition = f"{directory} has less than {megabytes(least, 0)} free ({diskspace.containing(directory)})"
+        return Finding(condition, lost, fix)
+    if usage.f_favail < (least := diskspace.EVICTION_INODES.of(usage.f_files)):
+        return Finding(f"the disk of {directory} has {usage.f_favail} free inodes, fewer than {least}", lost, fix)
     return None
 
 

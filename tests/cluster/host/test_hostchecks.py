@@ -625,3 +625,13 @@ def test_missing_cel_library_is_reported_even_for_a_cluster_with_no_nodes(monkey
     [finding] = hostchecks.findings(Host(Spec("api", nodes=0)))
     assert "validation rules" in finding.lost
     assert optional.install_command("cel-expr-python") in finding.fix
+
+
+@pytest.mark.parametrize(
+    ("gibibytes", "inodes", "said"), [(50, 200_000, ""), (1, 200_000, "less than 2147 MB"), (50, 90_000, "than 100000")]
+)
+def test_a_large_disk_is_too_full_only_below_the_eviction_thresholds(tmp_path, monkeypatch, gibibytes, inodes, said):
+    disk = os.statvfs_result((4096, 1 << 30, 2000, gibibytes, gibibytes, 10**8, inodes, inodes, 0, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _: disk)
+    finding = hostchecks._little_room(tmp_path)
+    assert (said in finding.condition and "eviction-hard" in finding.fix) if said else finding is None
