@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.state import target
 from minik8s.cluster.state.environment import kubeconfig_of
 from minik8s.cluster.state.home import Home, root
 from minik8s.cluster.state.spec import Spec
@@ -21,6 +22,7 @@ from minik8s.util.host import userfile
 
 def render(name: str, home: Home, *, internal: bool = False) -> dict[str, Any]:
     """Return the administrator's kubeconfig, with kind's names."""
+    target.require_own_server(str(home.path))
     key = f"kind-{name}"
     own = kubeconfigfile.read(str(home.own_kubeconfig))
     cluster = own["clusters"][0]["cluster"] | {"extensions": [_extension()]}
