@@ -9,7 +9,8 @@
 #
 # Without replicas: docker compose -f docker-compose.yml -f small.yml up
 #
-# With a registry at localhost:5111, put COMPOSE_PROFILES=registry and MK8S_REGISTRY_PORT=5111 into .env.
+# With a registry at localhost:5111, put COMPOSE_PROFILES=registry and MK8S_REGISTRY_PORT=5111 into .env. Every account of this
+# machine can then replace the images that your pods run, so nothing starts until you accept that with MK8S_OPEN_REGISTRY=true.
 #
 # Each component mounts a volume with only its own keys at /pki. The CA keys stay in the volume of the service pki, which exits
 # after writing them; the controller managers get the one they sign with. This isolates the components from each other, but not
@@ -108,7 +109,11 @@ services:
         BASE: ${MK8S_BASE:-python:3.14-slim}
     network_mode: none
     tmpfs: *no-volume
-    environment: {MK8S_SERVICE_CIDR: &services "${MK8S_SERVICE_CIDR:-10.96.0.0/16}"}
+    environment:
+      MK8S_SERVICE_CIDR: &services ${MK8S_SERVICE_CIDR:-10.96.0.0/16}
+      MK8S_PROFILES: ${COMPOSE_PROFILES:-}
+      MK8S_REGISTRY_PORT: &registry-port ${MK8S_REGISTRY_PORT:-}
+      MK8S_OPEN_REGISTRY: &open-registry ${MK8S_OPEN_REGISTRY:-}
     volumes:
       - pki:/pki
       - pki-etcd-0:/pki/components/etcd-0
@@ -150,7 +155,7 @@ services:
       NODES: node-1,node-2
       SERVICE_CIDR: *services
       CONTAINER_CIDR: ${MK8S_SUBNET_PREFIX:-10.98.0}.0/24
-      REGISTRY_PORT: &registry-port ${MK8S_REGISTRY_PORT:-}
+      REGISTRY_PORT: *registry-port
       MK8S_CLONE: /project
       # Not in the tmpfs, so that it outlives a restart.
       MK8S_HOME: /var/lib/mk8s-admin
@@ -370,7 +375,11 @@ services:
     image: ${MK8S_REGISTRY_IMAGE:-registry:3}
     restart: unless-stopped
     cap_drop: [ALL]
-    environment: {REGISTRY_STORAGE_DELETE_ENABLED: "true", REGISTRY_LOG_LEVEL: warn, OTEL_TRACES_EXPORTER: none}
+    # pki fails unless the user has accepted that the registry is open.
+    depends_on:
+      pki: {condition: service_completed_successfully}
+    environment:
+      {REGISTRY_STORAGE_DELETE_ENABLED: "true", REGISTRY_LOG_LEVEL: warn, OTEL_TRACES_EXPORTER: none, MK8S_OPEN_REGISTRY: *open-registry}
     ports: ["127.0.0.1:${MK8S_REGISTRY_PORT:-5111}:5000"]
     volumes: ["registry:/var/lib/registry"]
     networks: {cluster: {ipv4_address: "${MK8S_SUBNET_PREFIX:-10.98.0}.42"}}

@@ -108,6 +108,7 @@ class ClusterFlags(Options):
         flags.read_integer, "port of the API server (default: 6443 if free)", placeholder="PORT"
     )
     registry: bool | None = flags.negatable("run a registry that has one name on this machine, on nodes and in pods")
+    open_registry: bool | None = flags.negatable("let every account of this machine push to that registry")
     registry_port: int | None = flags.optional(
         flags.read_integer, "port of that registry (default: 5111 if free)", placeholder="PORT"
     )

@@ -37,7 +37,9 @@ def up(options: ClusterFlags, progress: Progress) -> int:
     switches = (options.filename, options.listen, options.merge_kubeconfig, up_config.upstream(options))
     nodes = (options.hollow_nodes, options.container_runtime_endpoint, options.layout, options.kubernetes_version)
     shapes_cluster = any(value is not None for value in (*values, *nodes, options.subnet, options.service_cidr))
-    shapes_cluster |= options.registry is not None or options.registry_port is not None
+    shapes_cluster |= any(
+        value is not None for value in (options.registry, options.registry_port, options.open_registry)
+    )
     wants_compose = options.provider == "compose"
     if options.hollow_behavior() or any(switches) or shapes_cluster or wants_compose:
         raise ClusterError(

@@ -107,7 +107,7 @@ def _up(options: UpFlags) -> int:
             _note_changed_environment(home, progress)
         shape = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
         is_unchanged = all(value is None for value in shape) and not options.listen and not up_config.upstream(options)
-        is_unchanged &= options.registry is None and options.registry_port is None
+        is_unchanged &= options.registry is None and options.registry_port is None and options.open_registry is None
         booting.prepare(home, progress, options.timeout or None, is_unchanged=is_unchanged, dry_run=options.dry_run)
     if joined_node.has_joined(Home(options.name)) and not up_config.changes_cluster_settings(options):
         return joined_node.up(options, progress)

@@ -39,12 +39,14 @@ def read(options: ClusterFlags) -> ClusterConfigFile | None:
 
 
 def settings(options: ClusterFlags) -> ClusterConfig:
-    """Return the settings that ``--listen``, ``--publish-services`` and ``--registry`` give."""
+    """Return the settings that ``--listen``, ``--publish-services`` and the registry's flags give."""
     config = ClusterConfig()
     if options.listen:
         config.hosts = listen.names(list(options.listen))
     if options.registry is not None:
         config.registry = options.registry
+    if options.open_registry is not None:
+        config.open_registry = options.open_registry
     if (is_published := options.publish_services) is not None:
         config.publish_services = is_published
     if is_published:
@@ -69,7 +71,8 @@ def upstream(options: ClusterFlags) -> dict[str, str]:
 def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
     """Once the cluster is up, say how to reach it and its registry, and install the boot unit, if requested."""
     if address := result.spec.registry_address:
-        progress.done(f"the registry answers at {address}, also in every pod, whatever a NetworkPolicy says")
+        users = "every account of this machine" if result.spec.config.open_registry else "you"
+        progress.done(f"the registry answers at {address}, to {users} and to every pod, whatever a NetworkPolicy says")
     if result.spec.config.hosts:
         progress.done(f"other machines reach it with {remote_access.kubeconfig(result.home, result.spec)}")
     if options.boot and isinstance(result.spec.layout, Compose):

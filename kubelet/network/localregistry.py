@@ -2,7 +2,8 @@
 
 Without root, ``localhost`` is the only name that a machine is sure to resolve, and most tools accept plain HTTP there.
 So the kubelet listens at the registry's port on the loopback of the node and of each sandbox, and relays. A registry
-with another name is in the pods' ``/etc/hosts`` instead, at the node's address.
+with another name is in the pods' ``/etc/hosts`` instead, at the node's address. Every account of the machine may be
+able to connect there, and the registry trusts the kubelet, so it relays only for the node and its own pods.
 """
 
 import asyncio
@@ -59,17 +60,20 @@ class LocalRegistry:
         self._on_node: dict[str, asyncio.Server] = {}
         #: By sandbox; None if it needs no listener. A listener keeps the sandbox's namespace alive.
         self._in_sandboxes: dict[str, asyncio.Server | None] = {}
+        #: By sandbox, its addresses.
+        self._pod_ips: dict[str, list[str]] = {}
 
     async def add(self, sandbox: str) -> None:
         """Listen in a sandbox, before its first container starts. A failure does not fail the pod."""
-        if not self._is_in_pods or sandbox in self._in_sandboxes:
+        if sandbox in self._in_sandboxes:
             return
         try:
             status = await self._runtime.pod_sandbox_status(sandbox)
             if not status.ips:  # it has the node's network, or none yet
                 return
             listener = None
-            if not self._declares_port(status):
+            self._pod_ips[sandbox] = list(status.ips)
+            if self._is_in_pods and not self._declares_port(status):
                 async with self._runtime.sandbox_network(sandbox) as namespace:
                     listener = await self._listen(tcp_socket(namespace), _LOOPBACK)
             self._in_sandboxes[sandbox] = listener or self._in_sandboxes.get(sandbox)
@@ -107,6 +111,7 @@ class LocalRegistry:
         known = set(self._in_sandboxes)  # one that is added meanwhile may not be listed
         ready = {each.id for each in await self._runtime.list_pod_sandbox() if each.state is SandboxState.READY}
         for sandbox in known - ready:
+            self._pod_ips.pop(sandbox, None)
             if listener := self._in_sandboxes.pop(sandbox):
                 listener.close()
         for sandbox in ready - known:
@@ -121,9 +126,18 @@ class LocalRegistry:
             sock.close()
             raise
 
+    def _admits(self, writer: asyncio.StreamWriter) -> bool:
+        """Return whether a client is on the loopback of the node or of a pod, or has the address of either."""
+        if writer.get_extra_info("sockname")[0] == _LOOPBACK:
+            return True
+        client, *_ = writer.get_extra_info("peername") or ("",)
+        return client in self._node_addresses or any(client in ips for ips in self._pod_ips.values())
+
     async def _relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         loop = asyncio.get_running_loop()
         try:
+            if not self._admits(writer):
+                return
             with await loop.run_in_executor(netns.machine_network(), socket.socket) as sock:
                 sock.setblocking(False)
                 await loop.sock_connect(sock, tuple(self._server))

@@ -221,6 +221,7 @@ def main(argv: list[str] | None = None) -> int:
     if service_cidr and IPv4Network(options.service_cidr).overlaps(IPv4Network(KIND_POD_CIDR)):
         parser.error(f"MK8S_SERVICE_CIDR={service_cidr} overlaps {KIND_POD_CIDR}, which pods have")
     try:
+        _require_open_registry()
         _keep_service_range(options.folder, options.service_cidr)
         created = _write_all(options.folder, options.name, wanted)
         with contextlib.suppress(OSError):  # a cluster must start on a full disk; admin then checks again
@@ -230,6 +231,17 @@ def main(argv: list[str] | None = None) -> int:
         return 1
     print(f"{options.folder}: {len(created)} keys and certificates made" if created else f"{options.folder}: all good")
     return 0
+
+
+def _require_open_registry() -> None:
+    """Raise ClusterError if Compose would start its registry, and the user has not accepted that it is open."""
+    has_registry = os.environ.get("MK8S_REGISTRY_PORT") or "registry" in os.environ.get("MK8S_PROFILES", "").split(",")
+    if has_registry and os.environ.get("MK8S_OPEN_REGISTRY") != "true":
+        raise ClusterError(
+            "every account of this machine could replace the images in the registry, because Docker publishes its port "
+            "to all of them. To accept that, put MK8S_OPEN_REGISTRY=true into .env. For a cluster without a registry, "
+            "remove COMPOSE_PROFILES and MK8S_REGISTRY_PORT there"
+        )
 
 
 def _write_all(folder: Path, cluster: str, wanted: list[Component]) -> list[str]:

@@ -199,7 +199,8 @@ CMD ["/bin/registry", "serve", "/config.yml"]
 """
 REGISTRY_SCRIPT = """
 cp "$(command -v docker-registry)" registry/; ./beside docker build --quiet --tag=registry:3 registry
-./mk8s up --provider=compose --registry; ./mk8s status; ./mk8s clusters
+./mk8s up --provider=compose --registry 2>&1 | grep -e '--registry --open-registry' >out
+./mk8s up --provider=compose --registry --open-registry; ./mk8s status; ./mk8s clusters
 name=$(./mk8s get -n kube-public configmap local-registry-hosting -o yaml | grep -om1 'localhost:[0-9]*')
 printf 'FROM scratch\\nCOPY --from=registry:3 /bin/busybox /\\n' | ./beside docker build --quiet --tag=$name/app:1 -
 ./beside docker push --quiet $name/app:1; ./beside docker rmi $name/app:1

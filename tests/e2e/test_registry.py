@@ -125,11 +125,14 @@ def test_every_runtime_gains_and_loses_a_registry_while_its_pods_run(user, runti
         cluster.up("--registry", f"--registry-port={free_port()}")
         push_from_everywhere(cluster, tmp_path)
         url = f"http://{cluster.spec.registry_address}/v2/_catalog"
+        stranger = ["setpriv", "--reuid=4242", "--regid=4242", "--clear-groups", "curl", "-qs", "--noproxy", "*", url]
+        assert "DENIED" in subprocess.check_output(stranger, text=True)
         eventually(lambda: "copy" in cluster.kubectl("exec", "earlier", "--", "curl", "-sS", url), "it reaches it")
 
         cluster.mk8s("upgrade")
         assert cluster.get("pod", "earlier")["status"]["phase"] == "Running", cluster.logs()
         eventually(lambda: "copy" in cluster.kubectl("exec", "earlier", "--", "curl", "-sS", url), "it still does")
+        assert httpx.get(url, trust_env=False).is_success, "root is still told from other accounts"
 
         cluster.up("--no-registry")
         assert "local-registry-hosting" not in cluster.kubectl("get", "configmaps", "--namespace=kube-public")

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
+from minik8s.cluster import ClusterError
 from minik8s.cluster.planning.parts import REST, Plan, Process
 from minik8s.cluster.planning.plan import flags_of
 from minik8s.cluster.planning.upstream import selection
@@ -23,7 +24,19 @@ def add_to_plan(plan: Plan, spec: Spec, home: Home) -> None:
     flags = flags_of(program=spec.config.registry_program, root_dir=home.path / REGISTRY, port=port)
     if spec.config.registry_refuses_deletion:
         flags = (*flags, "--refuse-deletion")
+    if spec.config.open_registry:
+        flags = (*flags, "--admit-all")
     plan.processes.append(Process(REGISTRY, "minik8s.addons.registry", flags, REST, f"http://127.0.0.1:{port}/v2/"))
+
+
+def open_only_by_choice(spec: Spec, cause: str) -> ClusterError:
+    """Return the refusal of a registry that cannot keep other accounts out."""
+    up = f"mk8s up --name {spec.name}"
+    return ClusterError(
+        f"every account of this machine could replace the images in the registry, because {cause}\n"
+        f"  to accept that: {up} --registry --open-registry\n"
+        f"  for a cluster without a registry: {up} --no-registry"
+    )
 
 
 def obstacles(spec: Spec) -> Iterator[str]:

@@ -19,6 +19,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.net import socketerror
 from minik8s.util import wait
 from minik8s.util.host import system
+from minik8s.util.linux import socketowners
 
 #: Seconds to wait for a supervisor that is alive but silent. It can be generous: one that dies is noticed at once.
 TIMEOUT = 600.0
@@ -75,6 +76,7 @@ def start_supervisor(home: Home, module: str = "minik8s.cluster.supervisor") -> 
             stdin=subprocess.DEVNULL,
             stdout=descriptor,
             stderr=descriptor,
+            pass_fds=socketowners.kept(),
             start_new_session=True,
             cwd="/",
             env=environment(),

@@ -35,7 +35,7 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.componentbase import clock, debugging
 from minik8s.util.host import programs, system
-from minik8s.util.linux import netns
+from minik8s.util.linux import netns, socketowners
 
 #: The node of a joined machine. Host names may repeat, and two candidates of one identity would both lead.
 NODE_VARIABLE = "MK8S_JOINED_NODE"
@@ -162,7 +162,7 @@ def _run(
     _redirect(log)
     if terminal:
         terminal.attach()
-    _close_all_but(gate)
+    _close_all_but([gate, *(socketowners.kept() if process.module == "minik8s.addons.registry" else ())])
     os.chdir("/")
     if not system.LINUX or LOADED.has_changed():
         if gate >= 0:
@@ -286,14 +286,12 @@ def _redirect(log: Path) -> None:
     os.dup2(file, 2)
 
 
-def _close_all_but(keep: int) -> None:
-    """Close all descriptors but one: the supervisor's lock, sockets and pidfds are not the component's."""
-    limit = max(system.open_descriptors()) + 1
-    if keep > 2:
-        os.closerange(3, keep)
-        os.closerange(keep + 1, limit)
-    else:
-        os.closerange(3, limit)
+def _close_all_but(kept: list[int]) -> None:
+    """Close all other descriptors: the supervisor's lock, sockets and pidfds are not the component's."""
+    first = 3
+    for descriptor in (*sorted(each for each in kept if each > 2), max(system.open_descriptors()) + 1):
+        os.closerange(first, descriptor)
+        first = descriptor + 1
 
 
 def set_title(module: str, name: str) -> None:

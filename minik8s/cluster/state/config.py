@@ -116,6 +116,8 @@ class ClusterConfig(_Sparse):
     trusted_proxies: Sequence[str] = []
     #: The cluster has a registry. Its port is in the spec, and stays there while the registry is switched off.
     registry: bool = False
+    #: The user has chosen to admit every account of the machine to that registry.
+    open_registry: bool = False
     #: The host in that registry's name. Any other must lead to 127.0.0.1 on this machine.
     registry_host: str = "localhost"
     #: That registry refuses deletions, as the action's does by default.

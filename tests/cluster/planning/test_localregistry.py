@@ -5,16 +5,19 @@ import json
 import pytest
 
 from minik8s.addons import registry
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, pki
 from minik8s.cluster.host import criruntime, distribution
 from minik8s.cluster.host.networking import ports
 from minik8s.cluster.planning import localregistry
 from minik8s.cluster.planning.parts import Plan
 from minik8s.cluster.progress import Progress
+from minik8s.cluster.providers.compose.provision import require_open_registry
 from minik8s.cluster.providers.supervisor import allocation, provision
 from minik8s.cluster.state.config import ClusterConfig
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.componentbase import flags
+from minik8s.util.linux.socketowners import SocketOwners
 
 
 @pytest.mark.parametrize(
@@ -30,6 +33,26 @@ def test_a_registry_that_cannot_be_served_is_refused_with_the_way_out(settings, 
     spec = Spec("shop", config=ClusterConfig(registry=True, **settings))
     with pytest.raises(ClusterError, match=f"{cause}.*mk8s up --name shop --no-registry"):
         provision._check_registry(spec)
+
+
+@pytest.mark.parametrize("check", [provision._check_registry, require_open_registry])
+def test_a_registry_that_cannot_tell_its_callers_apart_has_to_be_opened(check, monkeypatch):
+    monkeypatch.setattr(SocketOwners, "owner", lambda *_: None)
+    spec = Spec("shop", config=ClusterConfig.load({"registry": True, "registry-program": "/bin/registry"}))
+    with pytest.raises(ClusterError, match="mk8s up --name shop --registry --open-registry"):
+        check(spec)
+    spec.config.open_registry = True
+    check(spec)
+
+
+@pytest.mark.parametrize(("variable", "value"), [("MK8S_REGISTRY_PORT", "5111"), ("MK8S_PROFILES", "a,registry")])
+def test_a_clones_registry_has_to_be_opened(variable, value, tmp_path, monkeypatch, capsys):
+    arguments = [f"--folder={tmp_path}", "--apiserver=apiserver-0=10.98.0.20"]
+    monkeypatch.setenv(variable, value)
+    assert pki.main(arguments) == 1
+    assert "put MK8S_OPEN_REGISTRY=true into .env" in capsys.readouterr().err
+    monkeypatch.setenv("MK8S_OPEN_REGISTRY", "true")
+    assert pki.main(arguments) == 0
 
 
 INSECURE = '[[registry]]\nlocation = "{}"\ninsecure = {}\n'.format
@@ -91,7 +114,6 @@ def test_the_actions_registry_allows_deletion_only_if_asked(allows_deletion, tmp
     config.registry_program = "/bin/registry"
     plan = Plan()
     localregistry.add_to_plan(plan, Spec("shop", ports={"registry": 5000}, config=config), home)
-    monkeypatch.setattr(registry.os, "execve", lambda *_: None)
-    registry.main(list(plan.processes[-1].flags))
-    written = json.loads((home.path / "registry/config.json").read_text())
+    options = flags.parse(registry.Options, list(plan.processes[-1].flags), "registry", "")
+    written = json.loads(registry.configure(options).read_text())
     assert written["storage"]["delete"] == {"enabled": allows_deletion}

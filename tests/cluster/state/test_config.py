@@ -22,7 +22,7 @@ STORED = {
 
 def test_every_stored_key_has_one_attribute():
     later = {"registry": True, "registry-host": "kind-registry", "registry-program": "/bin/registry"}
-    later["registry-refuses-deletion"] = True
+    later |= {"registry-refuses-deletion": True, "open-registry": True}
     config = ClusterConfig.load(STORED | later)
     assert config.given() == set(ClusterConfig.__annotations__) - {"unknown"}
     assert config.published == [PortMapping("tcp", "127.0.0.1", 8080, "a", 80)]

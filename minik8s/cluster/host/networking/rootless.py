@@ -33,7 +33,7 @@ from minik8s.cluster.state import pidfile
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import REGISTRY, Spec
 from minik8s.cluster.state.variants import Kubeadm
-from minik8s.util.linux import netns, syscalls
+from minik8s.util.linux import netns, socketowners, syscalls
 from minik8s.util.linux import nftables as nft
 from minik8s.util.linux.rtnetlink import BOOT, Route, Rtnetlink
 
@@ -81,6 +81,7 @@ def inside[T](home: Home, work: Callable[[], T], *, member: int = 0) -> T:
     def enter_and_work() -> T:
         global _is_inside
         _is_inside = True
+        socketowners.keep()
         try:
             if member:
                 _join(member)

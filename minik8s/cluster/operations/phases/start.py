@@ -45,6 +45,8 @@ def preflight(provider: Lifecycle, startup: Startup) -> None:
     port = startup.options.api_port
     if port is not None and not 0 <= port < 1 << 16:
         raise ClusterError(f"--api-port {port}: use 1 to 65535, or 0 to have one chosen")
+    if startup.options.config.open_registry and not startup.spec.config.registry:
+        raise ClusterError("--open-registry needs --registry")
     if (port := startup.options.registry_port) is not None:
         if not startup.spec.config.registry:
             raise ClusterError("--registry-port needs --registry")

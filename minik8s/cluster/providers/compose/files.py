@@ -41,6 +41,8 @@ FILES = f"docker-compose.yml:{CONTROL_PLANE}:{OVERRIDE}"
 def write(directory: Path, spec: Spec) -> None:
     """Write the Compose files, and the ``.env`` with which ``docker compose`` works there for the user too."""
     variables = {**spec.config.compose, "MK8S_HOST_PATHS": kindfiles.host_paths(spec)}
+    if spec.config.open_registry:
+        variables["MK8S_OPEN_REGISTRY"] = "true"
     texts = {
         "docker-compose.yml": (_TOP / "docker-compose.yml").read_text(),
         ".env": "".join(f"{name}={value}\n" for name, value in variables.items()),

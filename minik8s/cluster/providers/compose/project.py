@@ -179,6 +179,7 @@ class Project:
             "MK8S_HTTPS_PORT": r"--https-port=(\d+)",
             "MK8S_DASHBOARD_PORT": r"MK8S_DASHBOARD_PUBLISHED_PORT=(\d+)",
             "MK8S_REGISTRY_PORT": r"\bREGISTRY_PORT=(\d+)",
+            "MK8S_OPEN_REGISTRY": r"\bMK8S_OPEN_REGISTRY=(\w+)",
             "MK8S_SERVICE_CIDR": r"\bSERVICE_CIDR=([\d./]+)",
             "MK8S_SUBNET_PREFIX": r"\bADDRESS=([\d.]+)\.\d+",
         }

@@ -160,6 +160,7 @@ class ComposeProvider(Provider):
     def preflight(self, startup: Startup) -> None:
         if not self.is_clone:  # whose admin container can still write a new node into the files
             self.project.require_compose()
+            provision.require_open_registry(self.spec)
         before = startup.stored.registry_address if startup.stored else ""
         has_other_port = startup.options.registry_port not in (None, self.spec.ports.get(REGISTRY))
         if (self.spec.config.registry != bool(before) or has_other_port) and self.is_running():
@@ -188,6 +189,7 @@ class ComposeProvider(Provider):
             progress.note("building the image")
             self.project.compose("build")
             return
+        provision.require_open_registry(self.spec)
         self.project.directory.mkdir(exist_ok=True)
         variables_of(self.spec)["MK8S_IMAGE"] = files.ensure_image(self.project, progress)
         self.spec.save(self.home)

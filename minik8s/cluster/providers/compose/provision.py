@@ -12,7 +12,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.host import dockerhost
 from minik8s.cluster.host.networking import overlaps, ports
-from minik8s.cluster.planning import flagfiles
+from minik8s.cluster.planning import flagfiles, localregistry
 from minik8s.cluster.planning.compose import MAX_NODES
 from minik8s.cluster.planning.options import UpOptions
 from minik8s.cluster.providers.compose import files, hostcopies
@@ -24,7 +24,7 @@ from minik8s.util.host import system
 
 _EDIT = "change docker-compose.yml in a clone instead"
 #: Those that Compose can run.
-_SETTINGS = {"kind", "flags", "replaced_flags", "registry"}
+_SETTINGS = {"kind", "flags", "replaced_flags", "registry", "open_registry"}
 #: Endpoint -> its variable in the Compose file, and its preferred port.
 _PORTS = {
     "apiserver-0": ("MK8S_API_PORT", 6443),
@@ -159,6 +159,12 @@ def choose_ports(options: UpOptions, home: Home, spec: Spec) -> None:
         variables_of(spec)[variable] = str(spec.ports[endpoint])
         taken.add(spec.ports[endpoint])
     _set_up_registry(options, spec, taken)
+
+
+def require_open_registry(spec: Spec) -> None:
+    """Raise ClusterError if the cluster has a registry, and the user has not chosen that it is open."""
+    if spec.config.registry and not spec.config.open_registry:
+        raise localregistry.open_only_by_choice(spec, "Docker publishes its port to all of them")
 
 
 def _set_up_registry(options: UpOptions, spec: Spec, taken: set[int]) -> None:

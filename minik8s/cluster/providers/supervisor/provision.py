@@ -23,7 +23,9 @@ from minik8s.cluster.state.home import Home, machine_lock
 from minik8s.cluster.state.spec import REGISTRY, REGISTRY_PORT, Spec
 from minik8s.cluster.state.variants import API_BALANCER, Bridged, HostBridge
 from minik8s.util import optional
+from minik8s.util.host import system
 from minik8s.util.linux import nfttrial, xtables
+from minik8s.util.linux.socketowners import SocketOwners
 
 if TYPE_CHECKING:
     import subprocess
@@ -103,6 +105,11 @@ def _check_registry(spec: Spec, port: int | None = None) -> None:
         raise ClusterError(f"the registry does not go with {obstacle}: leave that out, or run {switch_off}")
     if not spec.config.registry_program:
         raise ClusterError(f"{distribution.missing()}; for a cluster without a registry, run {switch_off}")
+    if system.LINUX and not spec.config.open_registry:
+        try:
+            SocketOwners().close()
+        except OSError as error:
+            raise localregistry.open_only_by_choice(spec, f"its callers cannot be told apart: {error}") from None
     if spec.endpoint and spec.runtime != "docker" and criruntime.describe(spec.endpoint).needs_insecure_entry:
         address = f"{spec.config.registry_host}:{port or spec.ports.setdefault(REGISTRY, REGISTRY_PORT)}"
         if not criruntime.is_listed_insecure(address):
