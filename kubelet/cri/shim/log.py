@@ -90,7 +90,7 @@ class LogFile:
         if self._file is None:
             return
         stamp = self._stamp() + stream.encode()
-        *lines, rest = (self._unfinished[stream] + data).split(b"\n")
+        *lines, rest = (self._unfinished[stream] + data).replace(b"\r\n", b"\n").split(b"\n")  # as containerd
         entries: list[bytes] = []
         if lines and max(map(len, lines)) <= MAX_LINE:  # the common case: one join for all lines
             head = stamp + b" F "
@@ -98,7 +98,8 @@ class LogFile:
         else:
             for line in lines:
                 self._append(entries, stamp, line)
-        full_parts_end = len(rest) - len(rest) % MAX_LINE
+        length = len(rest) - rest.endswith(b"\r")  # which waits for what follows it
+        full_parts_end = length - length % MAX_LINE
         for start in range(0, full_parts_end, MAX_LINE):
             entries += (stamp, b" P ", rest[start : start + MAX_LINE], b"\n")
         self._unfinished[stream] = rest[full_parts_end:]

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri.docker.logs import last_written
-from minik8s.kubelet.cri.shim.log import LogFile, RotatingFile
+from minik8s.kubelet.cri.shim.log import MAX_LINE, LogFile, RotatingFile
 from minik8s.kubelet.logfiles import rotated
 
 
@@ -79,3 +79,12 @@ def test_resuming_a_docker_log_drops_only_its_partial_entry(tmp_path):
     path.write_text(complete + "T3 stdo")
     assert last_written(path) == ("T2", 2)
     assert path.stat().st_size == len(complete)
+
+
+@pytest.mark.parametrize("line", [b"a\rb", b"x" * (MAX_LINE - 1)], ids=["short", "long"])
+def test_a_line_loses_the_carriage_return_at_its_end_as_under_containerd(tmp_path: Path, line: bytes) -> None:
+    log = LogFile(str(tmp_path / "0.log"), 1 << 20, 2)
+    for chunk in (line + b"\r", b"\nnext\r\r\n"):
+        log.write("stdout", chunk)
+    entries = (tmp_path / "0.log").read_bytes().split(b"\n")[:-1]
+    assert [entry.split(b" ", 2)[2] for entry in entries] == [b"F " + line, b"F next\r"]
