@@ -23,9 +23,8 @@ _WITH_CAPABILITY = {
     "PERFMON": "perf_event_open",
     "SYSLOG": "syslog",
     "SYS_ADMIN": """
-        bpf clone clone3 fanotify_init fsconfig fsmount fsopen fspick lookup_dcookie lsm_get_self_attr lsm_list_modules
-        lsm_set_self_attr mount mount_setattr move_mount open_tree perf_event_open quotactl quotactl_fd setdomainname
-        sethostname setns syslog umount umount2 unshare
+        bpf clone clone3 fanotify_init fsconfig fsmount fsopen fspick lookup_dcookie mount mount_setattr move_mount
+        open_tree perf_event_open quotactl quotactl_fd setdomainname sethostname setns syslog umount umount2 unshare
     """,
     "SYS_BOOT": "reboot",
     "SYS_CHROOT": "chroot",
@@ -40,6 +39,7 @@ _WITH_CAPABILITY = {
 _NEW_NAMESPACES = 0x7E020000  # CLONE_NEWNS, CGROUP, UTS, IPC, USER, PID, NET
 _AF_ALG = 38
 _AF_VSOCK = 40
+_AF_MCTP = 45
 _PERSONALITIES = (0x0, 0x8, 0x20000, 0x20008, 0xFFFFFFFF)
 _ALLOW = "SCMP_ACT_ALLOW"
 
@@ -65,10 +65,9 @@ def default_profile() -> dict[str, Any]:
                 for name, names in with_capability.items()
             ),
             *(_allow_if("personality", "EQ", value) for value in _PERSONALITIES),
-            # Every address family but the kernel's crypto and the hypervisor's sockets
+            # Every address family up to MCTP's, but the kernel's crypto and the hypervisor's sockets
             _allow_if("socket", "LT", _AF_ALG),
-            _allow_if("socket", "EQ", _AF_ALG + 1),
-            _allow_if("socket", "GT", _AF_VSOCK),
+            *(_allow_if("socket", "EQ", each) for each in range(_AF_ALG + 1, _AF_MCTP + 1) if each != _AF_VSOCK),
             {**_allow_if("clone", "MASKED_EQ", _NEW_NAMESPACES), **no_admin},
             # clone3's flags are in memory, which a filter cannot read. On ENOSYS, programs fall back to clone.
             {"names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": errno.ENOSYS, **no_admin},
