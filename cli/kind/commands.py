@@ -104,10 +104,21 @@ def _delete(name: str, kubeconfig: str) -> None:
 
 
 def get_clusters(_: Options) -> list[str]:
-    names = sorted(_clusters())
-    if not names:
+    homes = _clusters()
+    if not homes:
         print("No kind clusters found.")
-    return names
+    for home in homes.values():
+        _note_if_stopped(home)
+    return sorted(homes)
+
+
+def _note_if_stopped(home: Home) -> None:
+    """kind has no command that starts a cluster, because Docker restarts its nodes after a reboot."""
+    try:
+        if not provider_of(home).is_running():
+            print(f"The cluster {home.name} is stopped. Resume it with its data: mk8s up --name {home.name}")
+    except ClusterError as error:
+        print(f"WARNING: {error}")
 
 
 class GetNodesOptions(NameFlags):
@@ -127,7 +138,9 @@ class GetKubeconfigOptions(NameFlags):
 
 
 def get_kubeconfig(options: GetKubeconfigOptions) -> list[str]:
-    return [yamlwriter.dump(contexts.render(_name(options), selected_home(options), internal=options.internal))]
+    home = selected_home(options)
+    _note_if_stopped(home)
+    return [yamlwriter.dump(contexts.render(_name(options), home, internal=options.internal))]
 
 
 class ExportKubeconfigOptions(GetKubeconfigOptions, KubeconfigFlags):
@@ -135,7 +148,9 @@ class ExportKubeconfigOptions(GetKubeconfigOptions, KubeconfigFlags):
 
 
 def export_kubeconfig(options: ExportKubeconfigOptions) -> list[str]:
-    contexts.export(_name(options), selected_home(options), options.kubeconfig, internal=options.internal)
+    home = selected_home(options)
+    contexts.export(_name(options), home, options.kubeconfig, internal=options.internal)
+    _note_if_stopped(home)
     return []
 
 

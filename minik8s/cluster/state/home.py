@@ -193,7 +193,8 @@ class Home:
     def locked(self, on_wait: Callable[[], None]) -> Iterator[None]:
         """Hold the cluster's lock, which serializes ``up`` and ``down``. Calls ``on_wait`` if another holds it.
 
-        The thread that holds it may take it again, so that one operation can be a phase of another.
+        The thread that holds it may take it again, so that one operation can be a phase of another. The lock's file
+        stays only as long as the cluster does.
         """
         holder = (threading.get_ident(), self.path)
         if holder in _lock_holders:
@@ -206,7 +207,7 @@ class Home:
         if not self.temporary:
             roots.record(str(self.path.parent))
         # Beside the folder, not in it: `down --purge` removes the folder while others wait for the lock.
-        with flock(self.path.parent / f".{self.name}.lock", on_wait):
+        with transient_flock(self.path.parent / f".{self.name}.lock", on_wait, is_kept=self.is_marked):
             _lock_holders.add(holder)
             try:
                 yield
@@ -319,6 +320,34 @@ def flock(path: Path, on_wait: Callable[[], None]) -> Iterator[int]:
         yield descriptor
     finally:
         os.close(descriptor)
+
+
+@contextmanager
+def transient_flock(
+    path: Path, on_wait: Callable[[], None], *, is_kept: Callable[[], bool] = lambda: False
+) -> Iterator[None]:
+    """Hold a lock like :func:`flock`, and delete its file at the end unless ``is_kept`` says otherwise.
+
+    Whoever has waited for the deleted file gets a lock that excludes nobody, since a third process may have created
+    the file anew. So the file is deleted while it is still locked, and each holder checks that it has the current one.
+    """
+    while True:
+        with flock(path, on_wait) as descriptor:
+            if not _is_open_as(path, descriptor):
+                continue
+            try:
+                yield
+            finally:
+                if not is_kept() and _is_open_as(path, descriptor):
+                    path.unlink(missing_ok=True)
+            return
+
+
+def _is_open_as(path: Path, descriptor: int) -> bool:
+    try:
+        return os.path.samestat(path.lstat(), os.fstat(descriptor))
+    except FileNotFoundError:
+        return False
 
 
 def write(path: Path, content: bytes, mode: int = 0o600) -> None:

@@ -1,7 +1,8 @@
 """The directories that hold clusters, and the record that a user has had a cluster, which outlasts its purge.
 
 The record is ``~/.mk8s/.homes``, which lists each ``MK8S_HOME`` that has held one. It does not follow ``$MK8S_HOME``,
-because the next terminal may lack that variable. The user who ran sudo gets an empty record.
+because the next terminal may lack that variable. The user who ran sudo gets an empty record. So does the
+``MK8S_HOME`` itself if the home directory cannot have one, as in many containers.
 """
 
 import contextlib
@@ -60,7 +61,7 @@ def known() -> list[str]:
 
 
 def record(root: str) -> None:
-    """Record that ``root`` holds a cluster. A home directory that we may not write to gets no record."""
+    """Record that ``root`` holds a cluster. If we may not write to the home directory, ``root`` gets the record."""
     default = os.path.expanduser(_DEFAULT)
     recorded = _recorded(default)
     with contextlib.suppress(OSError):
@@ -73,6 +74,9 @@ def record(root: str) -> None:
             os.makedirs(default, mode=0o700, exist_ok=True)
             lines = [*filter(os.path.isdir, recorded), root, ""]
             statefile.write(Path(default, _RECORD), os.fsencode("\n".join(lines)), durable=False)
+    if root not in _recorded(default):
+        with contextlib.suppress(OSError):
+            os.close(os.open(os.path.join(root, _RECORD), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600))
     if invoker := _sudo_user():
         with contextlib.suppress(OSError):
             _create_for(*invoker)

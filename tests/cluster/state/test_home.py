@@ -1,6 +1,11 @@
-"""Where a cluster's journals are, also if it is a clone's."""
+"""Where a cluster's journals are, also if it is a clone's, and how long its lock file stays."""
 
+import fcntl
 import hashlib
+import os
+import shutil
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -8,6 +13,7 @@ from minik8s.cluster.state import home as home_module
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE
 from minik8s.cluster.state.home import Home
+from minik8s.util.host import roots
 
 
 @pytest.fixture
@@ -53,3 +59,44 @@ def test_a_cluster_in_the_directory_has_precedence_over_the_clones(tmp_path, clo
     assert not home.clone
     assert home.is_marked()
     assert home.journal("upgrade") == home.run / "operation-upgrade.json"
+
+
+def test_the_lock_file_stays_only_as_long_as_the_cluster(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    home = Home("job-1", tmp_path / "clusters")
+    with home.locked(lambda: None):
+        home.create()
+    assert (home.path.parent / ".job-1.lock").exists()
+    with home.locked(lambda: None):
+        shutil.rmtree(home.path)
+    assert os.listdir(home.path.parent) == []
+
+
+def test_without_a_home_directory_a_purged_cluster_is_still_remembered(tmp_path, monkeypatch):
+    """Or the next command would go to whatever cluster kubectl's rules find."""
+    monkeypatch.setenv("HOME", str(tmp_path / "absent"))
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    monkeypatch.delenv("SUDO_UID", raising=False)
+    assert not roots.had_cluster()
+    for name in ("job-1", "job-2"):
+        with Home(name).locked(lambda: None):
+            pass
+    assert roots.had_cluster()
+    assert os.listdir(tmp_path) == [".homes"]
+
+
+def test_who_has_waited_for_a_deleted_lock_file_excludes_a_newcomer(tmp_path):
+    path = tmp_path / "lock"
+    is_waiting = threading.Event()
+
+    def wait_and_try_as_newcomer():
+        with home_module.transient_flock(path, is_waiting.set), open(path, "a") as newcomer:
+            fcntl.flock(newcomer, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+    with ThreadPoolExecutor() as pool:
+        with home_module.transient_flock(path, lambda: None):
+            second = pool.submit(wait_and_try_as_newcomer)
+            assert is_waiting.wait(60)
+        with pytest.raises(BlockingIOError):
+            second.result()
+    assert not path.exists()

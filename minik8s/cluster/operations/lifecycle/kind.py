@@ -17,7 +17,7 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.config import ClusterConfig
-from minik8s.cluster.state.home import Home, flock, root
+from minik8s.cluster.state.home import Home, root, transient_flock
 from minik8s.util.host import statefile
 
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
@@ -57,9 +57,12 @@ class KindCluster(ClusterConfigFile):
         home = _home(self.name)
         home.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # Or the second of two commands could fail, and remove the first one's cluster.
-        with flock(home.path.parent / f".{home.name}.kind.lock", lambda: None):
+        with transient_flock(home.path.parent / f".{home.name}.kind.lock", lambda: None):
             if home.exists() or inventory.has_data(home):
-                raise ClusterError(f'node(s) already exist for a cluster with the name "{self.name}", in {home.path}')
+                raise ClusterError(
+                    f'node(s) already exist for a cluster with the name "{self.name}", in {home.path}\n'
+                    f"If it is stopped, as after a reboot, resume it with its data: mk8s up --name {home.name}"
+                )
             config = ClusterConfig(kind={"name": self.name, "directory": home.name, "host-paths": "node"})
             options = UpOptions(home.name, provider=provider or None, config=config)
             if registry:
