@@ -25,7 +25,8 @@ def _switches(check: Callable[[str, bool], bool]) -> Callable[[str], str]:
             if not check(name.strip(), boolean(value.strip() or "true")):
                 refused.append(part)
         if refused:
-            raise ValueError(f"not supported: {', '.join(refused)}; docs/user/envtest.md says what is")
+            remedy = "leave that out, or run upstream's API server, as with mk8s up --kubernetes-version"
+            raise ValueError(f"not supported: {', '.join(refused)}; {remedy}; docs/user/envtest.md says what ours has")
         return text
 
     return read

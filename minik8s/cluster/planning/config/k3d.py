@@ -3,6 +3,7 @@
 Source: k3d's ``pkg/config/v1alpha5``.
 """
 
+import os
 import re
 from collections.abc import Iterable
 from typing import Any
@@ -17,14 +18,24 @@ _FILTER = re.compile(
     r"(?P<group>server|agent|loadbalancer|all)s?(?::(?P<subset>\*|\d*-\d*|\d+(?:,\d+)*,?))?(?::(?:proxy|direct))?"
 )
 _LOOPBACK_API = ("hostIP", "127.0.0.1")
+#: The API server's certificate always has these.
+_LOOPBACK_NAMES = ("localhost", "127.0.0.1", "::1")
+_VARIABLE = re.compile(rb"\$\{(\w+)\}|\$(\w+)")
+_IMAGE_VERSION = re.compile(r":v?(1\.\d+(?:\.\d+)?)")
 _MAX_NODES = 100
 _HIGHEST_PORT = 65535
 #: Each published port takes a socket of one process. This covers all NodePorts.
 _MAX_PORTS = 3000
 _NODE_PORTS = range(30000, 32768)
-_KNOWN = {"apiVersion", "kind", "metadata", "name", "servers", "agents", "ports", "kubeAPI", "options"}
+_KNOWN = {"apiVersion", "kind", "metadata", "name", "servers", "agents", "ports", "kubeAPI", "options", "image"}
 #: Fields that say only how k3d itself runs its containers.
 _INSTALLATION = ("network", "subnet", "token", "options.k3d", "options.kubeconfig", "options.runtime.labels")
+#: What takes the place of each field of ``registries``.
+_REGISTRY_REMEDIES = {
+    "create": "leave it out, and give mk8s up the flag --registry, and --registry-port for its port",
+    "use": "write a cluster file of minik8s, and list a registry on this machine's localhost under registries:",
+    "config": "write a cluster file of minik8s, with a hosts.toml as in docs/user/images.md",
+}
 #: The add-on that stands for each part of k3s.
 _ADDONS = {
     "coredns": "dns", "local-storage": "storage", "metrics-server": "metrics", "servicelb": "loadBalancer",
@@ -36,12 +47,18 @@ def is_k3d_config(document: dict[str, Any]) -> bool:
     return str(document.get("apiVersion", "")).startswith("k3d.io/")
 
 
-def translated(document: dict[str, Any], file: str) -> tuple[dict[str, Any], list[str]]:
+def expand_variables(text: bytes) -> bytes:
+    """Replace ``$NAME`` and ``${NAME}`` in a file's text, as k3d does before it parses it. An unset one is empty."""
+    return _VARIABLE.sub(lambda match: os.environb.get(match[1] or match[2], b""), text)
+
+
+def translated(document: dict[str, Any], file: str, kubernetes_version: str) -> tuple[dict[str, Any], list[str]]:
     """Translate a parsed k3d configuration to our schema. Return the result, and a message for each field that was
-    ignored.
+    ignored. ``kubernetes_version`` is the user's choice, if any, which takes the place of the file's image.
     """
     try:
-        return _translated(document)
+        config, notes = _translated(document)
+        return config, notes + _image_notes(str(document.get("image") or ""), kubernetes_version)
     except (AttributeError, TypeError, LookupError, ValueError) as error:
         raise ClusterError(f"{file} is not a valid k3d configuration: {error}") from None
 
@@ -83,11 +100,28 @@ def _apply_argument(argument: str, config: dict[str, Any]) -> list[str]:
     parts = value.split(",")
     if flag == "--service-cidr":
         config["networking"]["serviceSubnet"] = value
-    elif flag == "--disable" and _ADDONS.keys() >= set(parts):
-        config.setdefault("addons", {}).update({_ADDONS[part]: False for part in parts})
+        return []
+    if flag == "--disable":
+        config.setdefault("addons", {}).update({_ADDONS[part]: False for part in parts if part in _ADDONS})
+        refused = [part for part in parts if part not in _ADDONS]
+        remedy = f"leave it out; only {', '.join(_ADDONS)} can be disabled"
+    elif flag == "--tls-san":
+        # k3s only adds the name to its certificate. Here it would open the API server to the network as well.
+        refused = [part for part in parts if part not in _LOOPBACK_NAMES]
+        remedy = "leave it out; to be reached at that name, give it to mk8s up --listen"
     else:
         return [Unapplied(f"options.k3s.extraArgs: {flag} cannot be applied: leave it out")]
-    return []
+    return [Unapplied(f"options.k3s.extraArgs: {flag}={part} cannot be applied: {remedy}") for part in refused]
+
+
+def _image_notes(image: str, kubernetes_version: str) -> list[str]:
+    if not image:
+        return []
+    if kubernetes_version:
+        return [f"image has no effect: the control plane is upstream's {kubernetes_version}"]
+    tag = _IMAGE_VERSION.search(image)
+    flag = f"--kubernetes-version {tag[1] if tag else 'VERSION'}"
+    return [Unapplied(f"image cannot be applied: nodes are not containers; leave it out, or give mk8s up {flag}")]
 
 
 def _label(entry: dict[str, Any], nodes: list[_Node], servers: int) -> list[str]:
@@ -108,9 +142,11 @@ def _unread_field_notes(document: dict[str, Any]) -> list[str]:
         name = ".".join(path)
         if any(f"{name}.".startswith(f"{field}.") for field in _INSTALLATION):
             notes.append(f"{name} has no effect: it applies only to k3d's containers")
+        elif value and path[0] == "registries" and path[1:] and path[1] in _REGISTRY_REMEDIES:
+            notes.append(Unapplied(f"registries.{path[1]} cannot be applied: {_REGISTRY_REMEDIES[path[1]]}"))
         elif value:
             notes.append(Unapplied(f"{name} cannot be applied: leave it out, or write a cluster file of minik8s"))
-    return notes
+    return list(dict.fromkeys(notes))
 
 
 def _nested_field_notes(document: dict[str, Any]) -> list[str]:

@@ -33,7 +33,8 @@ def read(file: Path, kubernetes_version: str = "", kind_version: str = "") -> tu
     document = _parse(data, file)
     notes: list[str] = []
     if k3d.is_k3d_config(document.value):
-        translation, notes = k3d.translated(document.value, str(file))
+        expanded = _parse(k3d.expand_variables(data), file)
+        translation, notes = k3d.translated(expanded.value, str(file), kubernetes_version)
         config = _validate(translation, None, file)  # line numbers do not apply to the translation
         config.balance_ports()
     else:

@@ -68,6 +68,12 @@ def _memory_amount(text: str) -> str:
     return text
 
 
+def _not_ipv6_only(family: Any) -> Any:
+    if family == "ipv6":
+        raise ValueError("there are no IPv6-only clusters: write dual, which gives pods and Services both families")
+    return family
+
+
 def _pod_subnets(text: str) -> str:
     """Check and normalize one pod range, or one of each IP family."""
     networks = [ip_network(cidr.strip(), strict=False) for cidr in text.split(",")] if text else []
@@ -170,7 +176,7 @@ class Node(_Model):
 class Networking(_Model):
     apiServerPort: Annotated[_Integer, Field(ge=-1, le=65535)] = 0
     apiServerAddress: str = ""
-    ipFamily: Literal["", "ipv4", "dual"] = ""
+    ipFamily: Annotated[Literal["", "ipv4", "dual"], BeforeValidator(_not_ipv6_only)] = ""
     kubeProxyMode: Literal["", "iptables", "nftables", "ipvs", "none"] = ""
     podSubnet: Annotated[str, AfterValidator(_pod_subnets)] = ""
     disableDefaultCNI: bool = False

@@ -1,6 +1,7 @@
 """Loading cluster configuration files, and the line numbers in their errors."""
 
 import io
+import re
 from pathlib import Path
 
 import pytest
@@ -38,7 +39,7 @@ from tests.cluster.planning.config.files import planned, read
         ("name: a\nname: b", r":2: duplicate key name"),
         ("flags: {api: {v: 1}}", r":1: flags\.api: must be 'etcd', 'apiserver'"),
         ("flags:\n  apiserver: {'a b': 1}", r":2: flags\.apiserver\.a b: 'a b' is not a flag name"),
-        ("networking: {ipFamily: ipv6}", r":1: networking\.ipFamily: must be '', 'ipv4' or 'dual', not 'ipv6'"),
+        ("networking: {ipFamily: ipv6}", r":1: networking\.ipFamily: there are no IPv6-only clusters: write dual"),
         ("nodes: [", "is not YAML"),
         ("- a", "does not hold a cluster"),
         ("[" * 500, "is not YAML"),
@@ -184,7 +185,10 @@ options:
 
 def test_k3d_configuration_is_translated_to_settings(tmp_path: Path) -> None:
     config, notes = read(tmp_path, K3D)
-    assert notes == ["image cannot be applied: leave it out, or write a cluster file of minik8s"]
+    assert notes == [
+        "image cannot be applied: nodes are not containers; leave it out, or give mk8s up --kubernetes-version 1.33"
+    ]
+    assert [type(note) for note in loader.read(tmp_path / "cluster.yaml", "1.33")[1]] == [str]
     assert not config.addons.ingress
     assert (config.name, config.networking.apiServerPort) == ("shop", 6445)
     found = settings.from_config(config, "shop", tmp_path).save()
@@ -200,6 +204,32 @@ def test_k3ds_load_balancer_leads_to_every_node_and_then_to_the_ingress_controll
     found = settings.from_config(read(tmp_path, K3D)[0], "shop", tmp_path).save()
     balanced = "tcp:127.0.0.1:8080:10.64.0.11:80+10.64.0.12:80+10.64.0.13:80|10.64.0.10:80"
     assert planned(found)["published"][0] == f"--publish={balanced},udp:0.0.0.0:8090:10.64.0.13:30090"
+
+
+@pytest.mark.parametrize(
+    ("text", "refusals"),
+    [
+        ("registries: {create: {name: r, hostPort: '5000'}}", [r"registries\.create .* --registry,"]),
+        ("options: {k3s: {extraArgs: ['--disable=traefik,runtimes,servicelb']}}", [r"--disable=runtimes cannot"]),
+        ("options: {k3s: {extraArgs: ['--tls-san=localhost,127.0.0.1']}}", []),
+        ("options: {k3s: {extraArgs: [--tls-san=box.example]}}", [r"--tls-san=box\.example .* --listen"]),
+    ],
+)
+def test_a_refusal_of_a_k3d_file_names_the_word_and_its_counterpart(tmp_path, text, refusals):
+    config, notes = read(tmp_path, f"apiVersion: k3d.io/v1alpha5\n{text}")
+    assert not config.listen
+    for note, pattern in zip(notes, refusals, strict=True):
+        assert isinstance(note, Unapplied)
+        assert re.search(pattern, note)
+
+
+def test_variables_are_expanded_in_a_file_of_k3d_only(tmp_path, monkeypatch):
+    monkeypatch.setenv("TEAM", "shop")
+    monkeypatch.setenv("AGENTS", "2")
+    monkeypatch.delenv("UNSET", raising=False)
+    config, _ = read(tmp_path, "apiVersion: k3d.io/v1alpha5\nname: ${TEAM}$UNSET-ci\nagents: $AGENTS")
+    assert (config.name, len(config.nodes)) == ("shop-ci", 3)
+    assert read(tmp_path, "images: [$TEAM]")[0].images == ["$TEAM"]
 
 
 K3D_NODES = ("server-0", "agent-0", "agent-1", "agent-2")
