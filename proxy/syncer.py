@@ -22,12 +22,16 @@ from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
 from minik8s.proxy.sync_runner import MAX_RETRY, run_bounded_frequency
 from minik8s.proxy.tracker import ChangeTracker, PortId
+from minik8s.util.linux import rulewatch
 from minik8s.util.linux.conntrack import Conntrack
 from minik8s.util.world import current_world
 
 log = logging.getLogger(__name__)
 
 FULL_SYNC_PERIOD = 3600.0
+#: Seconds between looks for any change of the packet filter, after which the rules are checked.
+_WATCH_PERIOD = 2.0
+#: As upstream, they are checked this often in any case, since iptables-legacy reports no change.
 _CANARY_PERIOD = 30.0
 #: Seconds between full syncs while a Service is held back.
 _HELD_BACK_PERIOD = 300.0
@@ -125,9 +129,15 @@ class BaseProxier[Rules](ABC):
 
     async def _watch_canary(self) -> None:
         """Notice when another program has flushed the tables, which also removes our empty canary chains."""
+        changes = rulewatch.Changes()
+        checked_at = current_world().monotonic()
         while True:
-            await asyncio.sleep(_CANARY_PERIOD)
-            if self.synced and not await self._alive():
+            await asyncio.sleep(_WATCH_PERIOD)
+            now = current_world().monotonic()
+            if not (self.synced and (changes.occurred() or now - checked_at >= _CANARY_PERIOD)):
+                continue
+            checked_at = now
+            if not await self._alive():
                 log.warning("the proxy's rules were flushed: running a full sync")
                 self.trigger_full()
 

@@ -7,6 +7,7 @@ import pytest
 
 from minik8s.proxy.iptables.commands import IptablesError
 from minik8s.proxy.program import ProgramError
+from minik8s.util.linux.nftables import Nftables
 from tests.holding import leaked
 from tests.proxy.netns import CLIENT_IP, NODE_IP, POD_IPS, TIMEOUT, ask_udp, sctp_greeting
 from tests.proxy.node import IPTABLES, NFTABLES, Node
@@ -203,6 +204,36 @@ async def test_flushed_tables_are_noticed_and_written_again(node: Node) -> None:
     node.run("iptables", "-t", "nat", "-X")
     assert not await node.iptables.canary_alive()
     node.syncer.trigger_full()
+    await node.syncer.sync()
+    assert (await node.network.ask("node", CLUSTER_IP, 80))[0] == "pod-a"
+
+
+@pytest.mark.binary("nft")
+async def test_a_flush_is_noticed_without_waiting_for_the_canarys_period(node: Node, monkeypatch) -> None:
+    looks = []
+
+    def open_in_node() -> Nftables:
+        looks.append(None)
+        with node.network.inside("node"):
+            return Nftables()
+
+    async def has_looked_again() -> bool:
+        return len(looks) > 1
+
+    async def is_requested() -> bool:
+        return node.syncer._full
+
+    monkeypatch.setattr("minik8s.util.linux.rulewatch.Nftables", open_in_node)
+    monkeypatch.setattr("minik8s.proxy.syncer._WATCH_PERIOD", 0.01)
+    monkeypatch.setattr("minik8s.proxy.syncer._CANARY_PERIOD", float("inf"))
+    await node.serve(A)
+    async with asyncio.TaskGroup() as group:
+        watching = group.create_task(node.syncer._watch_canary())
+        await eventually_async(has_looked_again, "the intact rules were checked")
+        assert not await is_requested()
+        node.run("nft", "flush", "ruleset")
+        await eventually_async(is_requested, "a full sync is requested")
+        watching.cancel()
     await node.syncer.sync()
     assert (await node.network.ask("node", CLUSTER_IP, 80))[0] == "pod-a"
 
