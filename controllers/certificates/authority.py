@@ -10,6 +10,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID as Extended
 from cryptography.x509.oid import ObjectIdentifier
 
 from minik8s.controllers.certificates.requests import subject
+from minik8s.net.x509 import loading
 
 _BACKDATE = datetime.timedelta(minutes=5)
 #: Backdating does not shorten lifetimes below this.
@@ -48,7 +49,7 @@ class CertificateAuthority:
     """A certificate authority. ``longest`` is both the default and the maximum lifetime of its certificates."""
 
     def __init__(self, certificate: bytes, key: bytes, longest: datetime.timedelta) -> None:
-        self._certificate = x509.load_pem_x509_certificate(certificate)
+        self._certificate = loading.from_pem(certificate)
         self._key: Any = serialization.load_pem_private_key(key, None)
         self._longest = longest
 

@@ -32,10 +32,10 @@ def should_delete(request: Object, now: float) -> bool:
 
 
 def _has_expired(certificate: bytes, now: float) -> bool:
-    from cryptography import x509  # noqa: PLC0415 - costs 10 MB, and most clusters see no request
+    from minik8s.net.x509 import loading  # noqa: PLC0415 - cryptography costs 10 MB, and most clusters see no request
 
     try:
-        not_after = x509.load_pem_x509_certificates(certificate)[0].not_valid_after_utc
+        not_after = loading.all_from_pem(certificate)[0].not_valid_after_utc
     except ValueError:
         return False
     return not_after < datetime.datetime.fromtimestamp(now, datetime.UTC)

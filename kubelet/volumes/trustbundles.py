@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from functools import lru_cache
 
-from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
@@ -12,6 +11,7 @@ from minik8s.kubeclient import Client, Informer
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubelet.volumes.payload import VolumeError
 from minik8s.kubelet.volumes.sharedwatch import SharedWatch
+from minik8s.net.x509 import loading
 
 
 class ClusterTrustBundleManager:
@@ -62,9 +62,7 @@ class ClusterTrustBundleManager:
 def pem_certificates(text: str) -> list[bytes]:
     """Return each certificate of a PEM text, without the comments around it. Raises VolumeError for a bad one."""
     try:
-        return [
-            certificate.public_bytes(Encoding.PEM) for certificate in x509.load_pem_x509_certificates(text.encode())
-        ]
+        return [certificate.public_bytes(Encoding.PEM) for certificate in loading.all_from_pem(text.encode())]
     except ValueError as error:
         raise VolumeError(f"cannot parse certificates: {error}") from None
 

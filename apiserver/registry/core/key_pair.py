@@ -4,6 +4,8 @@ from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
+from minik8s.net.x509 import loading
+
 _PEM_START = b"-----BEGIN "
 
 
@@ -13,7 +15,9 @@ def key_pair_warnings(certificate: bytes, key: bytes) -> list[str]:
         if _PEM_START not in text:
             return [f"tls: failed to find any PEM data in {name} input"]
     try:
-        public_key = x509.load_pem_x509_certificate(certificate).public_key()
+        public_key = loading.checked(loading.from_pem(certificate)).public_key()
+    except loading.NegativeSerialNumber as error:
+        return [str(error)]
     except ValueError, UnsupportedAlgorithm, x509.InvalidVersion:
         return ["x509: malformed certificate"]
     try:

@@ -1,9 +1,10 @@
 """Checks the certificates of a TLS Secret. It loads cryptography, so it is imported with the first Secret."""
 
-from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding
+
+from minik8s.net.x509 import loading
 
 #: Handshakes block the event loop: signing takes 10 ms with an RSA key of this size, and a second with four times the
 #: bits.
@@ -13,7 +14,7 @@ _MAX_RSA_BITS = 4096
 def check(certificates: bytes) -> bytes:
     """Return the certificate chain if its leaf key is of a supported type and size. Raises ValueError."""
     try:
-        chain = x509.load_pem_x509_certificates(certificates)
+        chain = loading.all_from_pem(certificates)
         key = chain[0].public_key()
     except ValueError, UnsupportedAlgorithm:
         raise ValueError(

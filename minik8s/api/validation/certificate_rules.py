@@ -209,7 +209,7 @@ def _validate_certificate(encoded: str) -> list[FieldError]:
 
 
 def _certificate_problem(data: bytes) -> str | None:
-    from cryptography import x509  # noqa: PLC0415 - it is large
+    from minik8s.net.x509 import loading  # noqa: PLC0415 - cryptography is large
 
     blocks = list(pem_blocks(data))
     for block in blocks:
@@ -218,7 +218,9 @@ def _certificate_problem(data: bytes) -> str | None:
         if b":" in block.body:
             return "no PEM block headers are permitted"
         try:
-            x509.load_der_x509_certificate(base64.b64decode(block.body))
+            loading.checked(loading.from_der(base64.b64decode(block.body)))
+        except loading.NegativeSerialNumber as error:
+            return str(error)
         except (ValueError, binascii.Error) as error:
             return f"x509: malformed certificate: {error}"
     return None if blocks else "must contain at least one CERTIFICATE PEM block"

@@ -72,10 +72,10 @@ def _anchor_problem(block: Block) -> str:
 
 
 def _parse_certificate(block: Block) -> Certificate | None:
-    from cryptography import x509  # noqa: PLC0415 - it is large
+    from minik8s.net.x509 import loading  # noqa: PLC0415 - cryptography is large
 
     try:
-        return x509.load_der_x509_certificate(base64.b64decode(block.body))
+        return loading.checked(loading.from_der(base64.b64decode(block.body)))
     except ValueError, binascii.Error:
         return None
 

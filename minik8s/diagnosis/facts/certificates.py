@@ -12,6 +12,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import wording
 from minik8s.diagnosis.facts.names import covers
+from minik8s.net.x509 import loading
 
 _TYPE = "kubernetes.io/tls"
 
@@ -32,7 +33,7 @@ def defect(secret: Object, hosts: Sequence[str], now: float, *, typed: bool) -> 
             "InvalidCertificate", f"is not a certificate: it needs the keys tls.crt and tls.key, and has {keys}"
         )
     try:
-        leaf = x509.load_pem_x509_certificates(base64.b64decode(data["tls.crt"]))[0]
+        leaf = loading.all_from_pem(base64.b64decode(data["tls.crt"]))[0]
         pem = base64.b64decode(data["tls.key"])
         key = serialization.load_pem_private_key(pem, None, unsafe_skip_rsa_key_validation=True)
         is_pair = key.public_key() == leaf.public_key()
@@ -60,8 +61,8 @@ def defect(secret: Object, hosts: Sequence[str], now: float, *, typed: bool) -> 
 def signs(bundle: str, secret: Object) -> bool | None:
     """Return whether a base64 ``caBundle`` has the issuer of a Secret's certificate; None if that is unreadable."""
     try:
-        chain = x509.load_pem_x509_certificates(base64.b64decode(secret["data"]["tls.crt"]))
-        authorities = x509.load_pem_x509_certificates(base64.b64decode(bundle))
+        chain = loading.all_from_pem(base64.b64decode(secret["data"]["tls.crt"]))
+        authorities = loading.all_from_pem(base64.b64decode(bundle))
     except KeyError, ValueError, x509.InvalidVersion:
         return None
     for certificate in chain:

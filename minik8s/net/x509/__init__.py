@@ -5,5 +5,5 @@ A certificate is accepted only if a library's verifier has validated a path for 
 
 ``certificate`` holds the fields for those rules. cryptography parses them, and is imported on first use. ``names``,
 ``policies`` and ``signature`` hold the rules on names, certificate policies and algorithms. ``tls.servercerts`` and
-``tls.clientcerts`` apply all this to TLS connections.
+``tls.clientcerts`` apply all this to TLS connections. ``loading`` is for code that only reads a certificate.
 """
