@@ -1,6 +1,7 @@
 """Netlink framing (man 7 netlink), shared by :mod:`.rtnetlink` and :mod:`.nftables`."""
 
 import contextlib
+import errno
 import os
 import socket
 import struct
@@ -20,6 +21,9 @@ _TYPE_MASK = 0x3FFF
 _RECEIVE_BYTES = 1 << 17
 _ERROR = 2
 _DONE = 3
+#: A reply's flag: what is being dumped has changed meanwhile, so entries may be missing or repeated.
+_DUMP_INTERRUPTED = 0x10
+_MAX_DUMPS = 50
 _HEADER = struct.Struct("=IHHII")
 _ATTRIBUTE = struct.Struct("=HH")
 
@@ -43,6 +47,10 @@ def attribute_list(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 def attributes(data: bytes) -> dict[int, bytes]:
     return dict(attribute_list(data))
+
+
+class _InterruptedDump(Exception):
+    """A dump was read to its end, and is inconsistent."""
 
 
 class Netlink:
@@ -70,34 +78,40 @@ class Netlink:
     def _request(self, kind: int, flags: int, body: bytes, action: str) -> list[tuple[int, bytes]]:
         """Send one request and return the ``(type, body)`` of its replies. Blocks for microseconds.
 
-        ``action`` describes the request in an error.
+        ``action`` describes the request in an error. A dump that a change interrupts is repeated.
         """
         if flags & DUMP != DUMP:  # a dump has an end marker of its own
             flags |= ACK
-        self._socket.send(self._message(kind, flags, body))
-        return self._replies([action])
+        for _ in range(_MAX_DUMPS):
+            self._socket.send(self._message(kind, flags, body))
+            with contextlib.suppress(_InterruptedDump):
+                return self._replies([action])
+        raise OSError(errno.EBUSY, f"{action}: changes kept interrupting the listing; try again")
 
     def _replies(self, actions: Sequence[str]) -> list[tuple[int, bytes]]:
         """Read the replies to the last messages, which ``actions`` describe, up to an acknowledgement or an error."""
         first = self._sequence + 1 - len(actions)
         replies: list[tuple[int, bytes]] = []
+        is_interrupted = False
         while True:
             data = self._socket.recv(_RECEIVE_BYTES)
             offset = 0
             while offset < len(data):
-                length, kind, _flags, sequence, _pid = _HEADER.unpack_from(data, offset)
+                length, kind, flags, sequence, _pid = _HEADER.unpack_from(data, offset)
                 body = data[offset + _HEADER.size : offset + length]
                 offset += length + (-length % 4)
                 if sequence < first:
                     continue
-                if kind == _DONE:
-                    return replies
-                if kind == _ERROR:
-                    number = -struct.unpack_from("=i", body)[0]  # 0 is an acknowledgement
-                    if number:
-                        raise OSError(number, f"{actions[sequence - first]}: {os.strerror(number)}")
-                    return replies
-                replies.append((kind, body))
+                is_interrupted |= bool(flags & _DUMP_INTERRUPTED)
+                if kind not in (_DONE, _ERROR):
+                    replies.append((kind, body))
+                    continue
+                number = -struct.unpack_from("=i", body)[0]  # 0 is an acknowledgement, or a dump's regular end
+                if number > 0:
+                    raise OSError(number, f"{actions[sequence - first]}: {os.strerror(number)}")
+                if is_interrupted:
+                    raise _InterruptedDump
+                return replies
 
     def _discard_replies(self) -> None:
         """Empty the receive buffer. Once it has overflowed, the kernel drops every reply until then."""
