@@ -69,6 +69,9 @@ FEATURES = {
         file=_apiserver(audit_policy_file="audit.yaml", audit_log_path=str(FOLDER / "elsewhere/audit.log")),
     ),
     "registry": Feature("it has a registry", "--registry", settings="registry registry_program"),
+    "open-registry": Feature(
+        "every account may use it", "--open-registry", needs="registry", chance=0.05, settings="open_registry"
+    ),
     "shared": Feature("pods on two nodes share a claim", needs="nodes"),
     "host-path": Feature("a pod writes to a folder of the user's"),
     "mounts": Feature("a node has extraMounts", chance=0.1),
