@@ -15,7 +15,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, override
 
-from minik8s.api import hollow, volumes
+from minik8s.api import hollow, localvolumes, volumes
+from minik8s.api.localvolumes import PROVISIONER
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import BaseController, Context
@@ -25,7 +26,6 @@ from minik8s.kubeclient import ApiError, Informer, TransportError
 from minik8s.util.errors import error_text
 from minik8s.util.host import trees
 
-PROVISIONER = "minik8s.io/local"
 #: Keeps a deleted volume until its data is removed; upstream's provisioners use the same name.
 FINALIZER = "external-provisioner.volume.kubernetes.io/finalizer"
 _HOSTNAME = "kubernetes.io/hostname"
@@ -156,7 +156,7 @@ class LocalProvisioner(BaseController):
         if hollow.LABEL in meta.labels(node):
             return {"path": f"/var/lib/kubelet/local-volumes/{name}"}
         if meta.name(node) in self._options.local_volume_nodes:
-            directory = Path(self._options.local_volume_root, meta.name(node), "local-volumes", name)
+            directory = localvolumes.directory(Path(self._options.local_volume_root, meta.name(node)), name)
             await asyncio.to_thread(_make_directory if method == "PUT" else _remove_directory, directory)
             return {"path": str(directory)}
         path = self.client.resource("v1", "nodes").path(name=meta.name(node), subresource="proxy")
@@ -201,10 +201,9 @@ class LocalProvisioner(BaseController):
 
     def _node_of(self, volume: Object) -> v1.Node | None:
         """Return the node that has the volume's directory."""
-        required = (volume["spec"].get("nodeAffinity") or {}).get("required")
-        first_term = required and {"nodeSelectorTerms": required["nodeSelectorTerms"][:1]}
-        pinned = {"spec": {"nodeAffinity": {"required": first_term}}}
-        return next((node for node in self.nodes.list() if volumes.reachable_from(pinned, meta.labels(node))), None)
+        nodes = {meta.name(node): node for node in self.nodes.list()}
+        nodes |= {meta.labels(node).get(_HOSTNAME) or name: node for name, node in nodes.items()}
+        return nodes.get(localvolumes.node_of(volume, nodes))
 
 
 def _sharing_label(node: v1.Node) -> str:
@@ -237,7 +236,7 @@ def validate_volume_path(path: str, name: str) -> str:
     The path must end in the volume's name. A node chooses its own hostname label, so it could otherwise expose any
     path on another node.
     """
-    if not path.startswith("/") or not path.endswith(f"/local-volumes/{name}") or ".." in path.split("/"):
+    if not path.startswith("/") or not path.endswith(f"/{localvolumes.FOLDER}/{name}") or ".." in path.split("/"):
         raise CannotProvision(f"the node returned the invalid path {path!r} for volume {name}")
     return path
 

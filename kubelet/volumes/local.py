@@ -5,6 +5,7 @@ import os
 import stat
 from pathlib import Path
 
+from minik8s.api import localvolumes
 from minik8s.apimachinery import names
 from minik8s.util.host import trees
 
@@ -20,8 +21,8 @@ class LocalVolumes:
     """
 
     def __init__(self, root: Path) -> None:
-        self._root = root / "local-volumes"
-        self._tombstones = root / "deleted-volumes"
+        self._root = root / localvolumes.FOLDER
+        self._tombstones = root / localvolumes.TOMBSTONES
 
     def path(self, name: str) -> Path:
         if names.dns1123_subdomain(name):

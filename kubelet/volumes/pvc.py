@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from minik8s.api import volumes
+from minik8s.api import localvolumes, volumes
 from minik8s.apimachinery import meta, v1
 from minik8s.apimachinery.meta import Object, ReadOnlyObject
 from minik8s.kubeclient import ApiError, Client, TransportError
@@ -26,7 +26,6 @@ from minik8s.util.errors import error_text
 from minik8s.util.strconv import parse_int64
 
 _PROTECTION = "kubernetes.io/pvc-protection"
-_LOCAL_PROVISIONER = "minik8s.io/local"
 _GID = "pv.beta.kubernetes.io/gid"
 
 
@@ -235,15 +234,14 @@ class ClaimVolumes:
     def _local_directory(self, pod: v1.Pod, volume: Object) -> Path:
         """Return the directory of a provisioned volume. Raises VolumeError if its data is missing.
 
-        It is found by name. The path in the PersistentVolume may be that of the cluster from which this one was copied.
         A volume that was deleted with its claim, and that a snapshot of the objects has brought back, starts empty.
         """
         name = meta.name(volume)
         local = LocalVolumes(self._layout.root)
         if self._node_roots and volumes.is_for_many_nodes(volume):
             with on_host():
-                nodes = [LocalVolumes(root.resolve()) for root in self._node_roots.iterdir()]
-                local = next((each for each in nodes if each.path(name).exists() or each.was_deleted(name)), local)
+                if node := localvolumes.node_of(volume, [root.name for root in self._node_roots.iterdir()]):
+                    local = LocalVolumes((self._node_roots / node).resolve())
         path = local.path(name)
         if path.exists():
             return path
@@ -300,8 +298,8 @@ async def _fetch(what: str, request: Awaitable[Object]) -> Object:
 
 def _is_provisioned_locally(volume: ReadOnlyObject) -> bool:
     path = (volume["spec"].get("local") or {}).get("path", "")
-    is_ours = meta.annotations(volume).get(volumes.PROVISIONED_BY) == _LOCAL_PROVISIONER
-    return is_ours and path.endswith(f"/local-volumes/{meta.name(volume)}")
+    is_ours = meta.annotations(volume).get(volumes.PROVISIONED_BY) == localvolumes.PROVISIONER
+    return is_ours and path.endswith(f"/{localvolumes.FOLDER}/{meta.name(volume)}")
 
 
 def _check_use(pod: v1.Pod, volume: str, mode: str) -> None:

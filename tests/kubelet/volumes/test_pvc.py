@@ -218,3 +218,18 @@ async def test_volume_that_refuses_its_fs_group_is_mounted(harness: Harness, tmp
     with monkeypatch.context() as patch:
         patch.setattr(os, "chmod", refuse)
         assert await harness.volumes.set_up(of) == []
+
+
+async def test_shared_volume_is_on_the_node_that_it_names_and_no_other(harness: Harness, tmp_path: Path) -> None:
+    roots = tmp_path / "nodes"
+    harness.volumes.claims._node_roots = roots
+    (roots / "node-1").mkdir(parents=True)
+    (roots / "node-2/local-volumes/pv").mkdir(parents=True)
+    of = provisioned(harness, Path("/original/nodes/node-1/local-volumes/pv"))
+    harness.server.objects["persistentvolumes", "pv"]["spec"]["accessModes"] = ["ReadWriteMany"]
+    assert f'path "{roots}/node-1/local-volumes/pv" does not exist' in await refusal(harness, of)
+    (roots / "node-1/local-volumes/pv").mkdir(parents=True)
+    await harness.volumes.set_up(of)
+    assert (
+        harness.volumes.mounts(of, of["spec"]["containers"][0], {})[0].host_path == f"{roots}/node-1/local-volumes/pv"
+    )

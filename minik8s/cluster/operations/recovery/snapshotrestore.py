@@ -5,6 +5,7 @@ import shlex
 from collections.abc import Mapping
 from functools import partial
 
+from minik8s.api import localvolumes
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import restored
 from minik8s.cluster.operations.rewrites import keyobjects, localize
@@ -63,7 +64,20 @@ def restore_snapshot(
         offline = Phase("rebuild", "rebuild the store with the snapshot's objects", rebuild, check=source)
         phases = [live if member else offline, _verification(provider_of(home), wanted, keys, progress)]
         runner.run(phases, journal, progress, dry_run=dry_run)
+        if not keys and not dry_run:
+            _name_unclaimed_data(wanted, spec, home, progress)
         return sum(counts)
+
+
+def _name_unclaimed_data(saved: snapshots.Snapshot, spec: Spec, home: Home, progress: Progress) -> None:
+    """Name the directories of the volumes that the snapshot does not have. A restore deletes no data."""
+    for node in spec.node_names:
+        for path in sorted((home.node(node).resolve() / localvolumes.FOLDER).glob("pvc-*")):
+            if f"{_ROOT}persistentvolumes/{path.name}" not in saved:
+                progress.note(f"volume {path.name} is not in the snapshot: no claim uses its data, which is kept")
+                progress.note(
+                    f"to delete it: mk8s node shell {node} --name {home.name} -- rm -r {shlex.quote(str(path))}"
+                )
 
 
 def _verification(provider: Handle, wanted: snapshots.Snapshot, keys: list[str], progress: Progress) -> Phase:

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 import orjson
 
+from minik8s.api import localvolumes
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import controlplanes
 from minik8s.cluster.operations.rewrites import userfiles
@@ -110,7 +111,7 @@ def volumes(values: Mapping[str, bytes], spec: Spec, home: Home) -> list[Volume]
         with contextlib.suppress(*_CORRUPT):
             volume = orjson.loads(value)
             is_bound = volume.get("status", {}).get("phase") == "Bound"
-            listed.append(Volume(key.removeprefix(_VOLUMES), node_of(volume, spec), is_bound))
+            listed.append(Volume(key.removeprefix(_VOLUMES), localvolumes.node_of(volume, spec.node_names), is_bound))
     return listed
 
 
@@ -193,24 +194,13 @@ def _renumbered(key: str, value: bytes, prefixes: dict[bytes, bytes]) -> bytes:
     return orjson.dumps(obj)
 
 
-def node_of(volume: dict[str, Any], spec: Spec) -> str:
-    """Return the node of this machine on which a PersistentVolume was provisioned, or ""."""
-    if volume["metadata"].get("annotations", {}).get("pv.kubernetes.io/provisioned-by") != "minik8s.io/local":
-        return ""
-    node = os.path.basename(volume["spec"]["local"]["path"].rpartition("/local-volumes/")[0])
-    if node not in spec.node_names and "nodeAffinity" in volume["spec"]:  # the node's directory may be a link
-        term = volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"][0]
-        node = term["matchExpressions"][0]["values"][0]
-    return node if node in spec.node_names else ""
-
-
 def _moved_volume(value: bytes, spec: Spec, home: Home, former: str) -> bytes:
     """Return a PersistentVolume with its path moved from the cluster's ``former`` directory to ``home``."""
     volume: dict[str, Any] = orjson.loads(value)
     source = volume["spec"].get("local") or volume["spec"]["hostPath"]
     path = source["path"]
-    if node := node_of(volume, spec):
-        source["path"] = f"{os.path.realpath(home.node(node))}/local-volumes/{os.path.basename(path)}"
+    if node := localvolumes.node_of(volume, spec.node_names):
+        source["path"] = str(localvolumes.directory(home.node(node).resolve(), os.path.basename(path)))
     elif former and path.startswith(f"{former}/"):
         source["path"] = os.path.realpath(home.path) + path.removeprefix(former)
     return value if source["path"] == path else orjson.dumps(volume)

@@ -8,7 +8,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.api import volumes
+from minik8s.api import localvolumes, volumes
 from minik8s.api.pod import is_terminal
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.rewrites import localize
@@ -91,7 +91,7 @@ class _Places:
     def _of_claim(self, key: str) -> str:
         name = self._objects.get(_CLAIMS + key, {}).get("spec", {}).get("volumeName", "")
         volume = self._objects.get(_VOLUMES + name)
-        if volume is None or localize.node_of(volume, self._spec):
+        if volume is None or localvolumes.node_of(volume, self._spec.node_names):
             return ""
         source = volume["spec"]
         if (source.get("local") or source.get("hostPath") or {}).get("path", "").startswith(f"{self._former}/"):
