@@ -14,7 +14,7 @@ from minik8s.cli.local.reporting import interrupt, report
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.health import lockouts
-from minik8s.cluster.operations.recovery import backup, rotation
+from minik8s.cluster.operations.recovery import backup, rotation, saving
 from minik8s.cluster.operations.store import repair, storespace
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import provider_of
@@ -61,9 +61,9 @@ class BackupSaveOptions(NameOptions):
 @_reporting
 def save_backup(options: BackupSaveOptions) -> None:
     file = Path(options.file)
-    backup.check_target(Home(selection.cluster(options.name)), file.absolute())
+    saving.check_target(Home(selection.cluster(options.name)), file.absolute())
     home = _beside_data(options, "backup save", output=file)
-    backup.save(home, file.absolute(), Progress())
+    saving.save(home, file.absolute(), Progress())
     megabytes = file.stat().st_size / _BYTES_PER_MEGABYTE
     print(f"cluster {home.name} is saved in {file} ({megabytes:.1f} MB), with its keys and Secrets")
 
@@ -80,8 +80,10 @@ class BackupRestoreOptions(ListPhasesFlags):
 @_reporting
 def restore_backup(options: BackupRestoreOptions) -> None:
     file = Path(options.file)
-    if not file.is_file():
+    if not file.exists():
         raise ClusterError(f"{file}: there is no such file")
+    if not file.is_file():  # a backup is read more than once
+        raise ClusterError(f"{file} is not a regular file: name the file that mk8s backup save wrote")
     in_admin = COMPOSE if CLONE_VARIABLE in os.environ else ""
     home = Home(options.name or in_admin or backup.saved_name(file))
     backup.restore(file, home, Progress(), replace=options.replace, dry_run=options.dry_run)

@@ -30,6 +30,7 @@ from minik8s.util.linux import sharedmemory, syscalls
 
 #: The name of a state file, within that of its spare, damaged or half-written copy.
 _COPY = re.compile(r"\.(.+)\.\d+|(.+)\.(?:spare|damaged|lock)")
+_VOLUME_PLACES = re.compile(r"nodes/[^/]+/(host-paths|local-volumes(/[^/]+)?)")
 #: The unit of ``st_blocks``.
 _BLOCK_BYTES = 512
 
@@ -96,6 +97,19 @@ def classify(name: str) -> tuple[Kind, bool]:
     return Kind.FOLDER, False
 
 
+def may_be_pods_link(name: str) -> bool:
+    """Return whether a symlink with this name, among what a backup holds, may be a pod's. It is never followed.
+
+    Besides its volumes, a pod may have mounted its node's ``/`` or ``/var/lib/kubelet``. Only the links through which
+    the kubelet itself finds the volumes count as the user's there.
+    """
+    kind, is_within = classify(name)
+    is_on_node = name.startswith("nodes/") and name.count("/") > 1 and not name.startswith(f"{layout.CLUSTER_STORE}/")
+    if is_on_node and kind in (Kind.FOLDER, Kind.CONFIG, Kind.VOLUME):
+        return not _VOLUME_PLACES.fullmatch(name)
+    return kind is Kind.VOLUME and is_within
+
+
 def record(home: Home, *, is_start: bool = True) -> None:
     """Create the cluster's directory, or update its record. Call before anything else is created there."""
     found = _read_record(home).get("found", [])
@@ -141,7 +155,7 @@ class Inventory:
         for name, kind in self.entries.items():
             if name.startswith(f"{layout.CLUSTER_LAYERS}/"):  # a link to a shared layer, which may be lost
                 continue
-            if kind is not Kind.FOREIGN and (self._root / name).is_symlink():
+            if kind is not Kind.FOREIGN and (self._root / name).is_symlink() and not may_be_pods_link(name):
                 target = Path(os.path.realpath(self._root / name))
                 if not target.is_relative_to(self._root):
                     self.links[name] = target

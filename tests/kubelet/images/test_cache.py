@@ -9,7 +9,7 @@ from unittest import mock
 
 import pytest
 
-from minik8s.cluster.operations.recovery import archive
+from minik8s.cluster.operations.recovery import packing
 from minik8s.images import imagecache
 from minik8s.images.archive import opened
 from minik8s.images.errors import RuntimeServiceError
@@ -288,7 +288,7 @@ def test_a_backup_takes_cached_layers_as_files_and_skips_deleted_ones(tmp_path):
     (tmp_path / "entry/bin").mkdir(parents=True)
     (layers / "cached").symlink_to(tmp_path / "entry")
     (layers / "deleted").symlink_to(tmp_path / "nowhere")
-    names = [name for name, _ in archive.walk(tmp_path, "nodes/.images/layers", lambda _: True)]
+    names = [name for name, _ in packing.walk(tmp_path, "nodes/.images/layers", lambda _: True)]
     assert names == [f"nodes/.images/layers{name}" for name in ("", "/cached", "/cached/bin")]
 
 

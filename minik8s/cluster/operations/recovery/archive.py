@@ -1,9 +1,10 @@
-"""Writes and extracts the files of a backup: a gzipped tar archive with owners, modes, links and extended attributes.
+"""Extracts the files of a backup: a gzipped tar archive with owners, modes, links, holes and extended attributes.
 
 An archive is the user's input. Extraction creates only new files, and only in directories that it has created itself,
 so neither a name nor a link can lead out of the target.
 """
 
+import copy
 import errno
 import os
 import pickle
@@ -15,20 +16,22 @@ import tempfile
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 from pathlib import Path
-from typing import IO
+from typing import IO, cast
 
-from minik8s.cluster import ClusterError
-from minik8s.cluster.state.inventory import Kind, classify
+from minik8s.cluster.state.inventory import Kind, classify, may_be_pods_link
 from minik8s.images import layout
-from minik8s.images.tarentries import MAX_HEADER
 from minik8s.util.linux.privileges import has_root
 
-_XATTR = "SCHILY.xattr."
-#: The value of the pax header ``comment`` for a file with holes.
+#: Format 1 has neither devices nor the files that flags name. Format 2 has zeros in place of holes.
+FORMAT = 3
+HEADER = "backup.json"
+STORE = "store.db"
+XATTR = "SCHILY.xattr."
+NANOSECONDS = 10**9
+#: The value of the pax header ``comment`` for a file with holes, in format 2.
 _SPARSE = "sparse"
 _BLOCK_BYTES = 4096
-_STAT_BLOCK_BYTES = 512
-_NANOSECONDS = 10**9
+_CHUNK_BYTES = 1 << 20
 #: Where overlayfs keeps its layers. It reads their ``user`` attributes in a user namespace, and else ``trusted``.
 _LAYERS = re.compile(rf"{re.escape(layout.CLUSTER_LAYERS)}/|nodefs/[^/]+/layers/")
 #: The errors of setting an owner or attribute that this user or file system cannot have.
@@ -39,64 +42,22 @@ class InvalidArchive(Exception):
     """The archive has an entry that no backup has."""
 
 
-def walk(root: Path, name: str, is_wanted: Callable[[str], bool]) -> Iterator[tuple[str, os.stat_result]]:
-    """Yield the wanted names at and below ``root/name`` with their status, each directory before its contents."""
-    pending = [name]
-    while pending:
-        name = pending.pop()
-        # A layer that has gone with the user's image cache will be pulled again.
-        is_lost_layer = os.path.dirname(name) == layout.CLUSTER_LAYERS and not (root / name).exists()
-        if is_lost_layer or not is_wanted(name):
-            continue
-        status = os.stat(root / name, follow_symlinks=_is_structure(name))
-        yield name, status
-        if stat.S_ISDIR(status.st_mode):
-            pending += [f"{name}/{entry}" for entry in sorted(os.listdir(root / name), reverse=True)]
+def is_saved(name: str) -> bool:
+    return name != "etcd" and classify(name)[0] not in (Kind.LOCAL, Kind.RUNTIME)
 
 
-def _is_structure(name: str) -> bool:
+def is_pod_data(name: str) -> bool:
+    """Return whether a file keeps its owner, attributes and holes. The cluster's own belong to whoever restores it."""
+    return classify(name)[0] in (Kind.VOLUME, Kind.FOREIGN)
+
+
+def is_structure(name: str) -> bool:
     """Return whether a symlink with this name would be the user's way to keep the cluster's data elsewhere."""
-    kind, is_within = classify(name)
-    return kind is not Kind.FOREIGN and not (kind is Kind.VOLUME and is_within)
-
-
-def add(archive: tarfile.TarFile, path: Path, name: str) -> None:
-    """Add one entry. A socket, which only its program can make, is left out."""
-    if _is_structure(name):
-        path = path.resolve()
-    entry = archive.gettarinfo(path, name)
-    if entry is None:
-        return
-    status = path.lstat()
-    attributes = _attributes(path)
-    headers = {_XATTR + key: value.decode(errors="surrogateescape") for key, value in attributes}
-    headers["mtime"] = f"{Decimal(status.st_mtime_ns) / _NANOSECONDS:f}"
-    if status.st_blocks * _STAT_BLOCK_BYTES < entry.size:
-        headers["comment"] = _SPARSE
-    entry.pax_headers = headers
-    if attributes and len(entry.tobuf()) > MAX_HEADER:  # it could not be restored
-        raise ClusterError(f"{path} has more than {MAX_HEADER >> 20} MiB of extended attributes: remove some")
-    if not entry.isreg():
-        archive.addfile(entry)
-        return
-    with open(path, "rb", opener=lambda file, flags: os.open(file, flags | os.O_NOFOLLOW | os.O_NONBLOCK)) as content:
-        archive.addfile(entry, content)
-
-
-def _attributes(path: Path) -> list[tuple[str, bytes]]:
-    if not hasattr(os, "listxattr"):
-        return []
-    try:
-        keys = os.listxattr(path, follow_symlinks=False)
-    except OSError as error:
-        if error.errno != errno.ENOTSUP:
-            raise
-        return []
-    return [(key, os.getxattr(path, key, follow_symlinks=False)) for key in keys if key != "security.selinux"]
+    return classify(name)[0] is not Kind.FOREIGN and not may_be_pods_link(name)
 
 
 def entries(archive: tarfile.TarFile) -> Iterator[tarfile.TarInfo]:
-    """Yield the remaining entries, with the names that :func:`add` was given."""
+    """Yield the remaining entries, with the names that they were packed with."""
     while entry := archive.next():
         if entry.isdir():
             entry.name = entry.name.removesuffix("/")
@@ -169,9 +130,11 @@ class Extraction:
             raise InvalidArchive(f"duplicate entry {entry.name!r}")
         if entry.islnk() and not self._is_own_file(entry.linkname):
             raise InvalidArchive(f"{entry.name!r} is a link to {entry.linkname!r}, which is not one of its files")
-        is_plain = (entry.isreg() and not entry.issparse()) or entry.isdir() or entry.islnk()
+        is_plain = (
+            (entry.isreg() and (is_pod_data(entry.name) or not entry.issparse())) or entry.isdir() or entry.islnk()
+        )
         is_special = entry.issym() or entry.isdev()
-        if not is_plain and (not is_special or _is_structure(entry.name)):
+        if not is_plain and (not is_special or is_structure(entry.name)):
             raise InvalidArchive(f"{entry.name!r} is neither a file nor a directory")
 
     def _create(self, entry: tarfile.TarInfo, path: Path) -> None:
@@ -182,6 +145,8 @@ class Extraction:
         elif entry.isdev():
             mode = stat.S_IFCHR if entry.ischr() else stat.S_IFBLK
             self._attempt(entry, lambda: os.mknod(path, mode, os.makedev(entry.devmajor, entry.devminor)))
+        elif entry.issparse():
+            self._create_sparse(entry, path)
         else:
             content = self._archive.extractfile(entry)
             assert content is not None
@@ -191,20 +156,33 @@ class Extraction:
                 else:
                     shutil.copyfileobj(content, file)
 
+    def _create_sparse(self, entry: tarfile.TarInfo, path: Path) -> None:
+        extents = cast("list[tuple[int, int]]", entry.sparse)
+        stored = copy.copy(entry)  # tarfile would read the holes as zeros
+        stored.sparse = None
+        stored.size = sum(length for _, length in extents)
+        content = self._archive.extractfile(stored)
+        assert content is not None
+        with path.open("xb") as file:
+            for offset, length in extents:
+                file.seek(offset)
+                for start in range(0, length, _CHUNK_BYTES):
+                    file.write(content.read(min(_CHUNK_BYTES, length - start)))
+            file.truncate(entry.size)
+
     def _set_metadata(self, entry: tarfile.TarInfo) -> None:
         path = self._root / entry.name
-        is_pod_data = classify(entry.name)[0] in (Kind.VOLUME, Kind.FOREIGN)
-        if is_pod_data:  # the cluster's own files belong to whoever restores it
+        if is_pod_data(entry.name):
             uid = self._uids.get(entry.uid, entry.uid)
             gid = self._gids.get(entry.gid, entry.gid)
             self._attempt(entry, lambda: os.chown(path, uid, gid, follow_symlinks=False))
-        mtime = int(Decimal(entry.pax_headers.get("mtime", entry.mtime)) * _NANOSECONDS)
+        mtime = int(Decimal(entry.pax_headers.get("mtime", entry.mtime)) * NANOSECONDS)
         os.utime(path, ns=(mtime, mtime), follow_symlinks=False)
         if entry.issym():
             return
         for header, value in entry.pax_headers.items():
-            if header.startswith(_XATTR) and is_pod_data:
-                self._set_attribute(entry, header.removeprefix(_XATTR), os.fsencode(value))
+            if header.startswith(XATTR) and is_pod_data(entry.name):
+                self._set_attribute(entry, header.removeprefix(XATTR), os.fsencode(value))
         path.chmod(stat.S_IMODE(entry.mode))
 
     def _set_attribute(self, entry: tarfile.TarInfo, key: str, value: bytes) -> None:

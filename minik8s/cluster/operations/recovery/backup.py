@@ -1,19 +1,15 @@
-"""Saves a whole cluster to one file, and makes a cluster from such a file: ``mk8s backup``.
+"""Makes a cluster from the file that :mod:`.saving` wrote: ``mk8s backup restore``.
 
 The file is a gzipped tar archive of ``backup.json``, then the cluster's directory without what running leaves there,
 then ``store.db``, a snapshot in etcd's format. A restored directory is to ``up`` a copied or moved one.
 """
 
-import asyncio
 import contextlib
-import copy
 import gzip
 import os
 import shlex
 import tarfile
-import tempfile
 import zlib
-from base64 import b64decode
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
@@ -28,20 +24,19 @@ from minik8s.cluster.certs import keyfiles, kubeconfig
 from minik8s.cluster.machines import sharedsettings, storepeers
 from minik8s.cluster.operations.lifecycle import down, restarting, restored
 from minik8s.cluster.operations.podowners import with_pod_owners
-from minik8s.cluster.operations.recovery import archive, freezing, volumerestore
+from minik8s.cluster.operations.recovery import archive, volumerestore
+from minik8s.cluster.operations.recovery.archive import HEADER, STORE
 from minik8s.cluster.operations.rewrites import localize, sharedvolumes, userfiles
-from minik8s.cluster.operations.store import datadirs, livestore, rejoin, repair
+from minik8s.cluster.operations.store import datadirs, rejoin
 from minik8s.cluster.operations.workflow import runner
 from minik8s.cluster.operations.workflow.journal import RESTORE_BACKUP, Journal
 from minik8s.cluster.operations.workflow.runner import Phase, Undo
-from minik8s.cluster.planning import apibalancer, flagfiles
+from minik8s.cluster.planning import apibalancer
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
-from minik8s.cluster.providers.interface import Handle
 from minik8s.cluster.providers.registry import provider_for, provider_of, store_members
-from minik8s.cluster.state import disk, failure, origin
+from minik8s.cluster.state import failure, origin
 from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.inventory import Inventory, Kind, classify
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Bridged, HostBridge, Rootless
 from minik8s.images import layout
@@ -49,193 +44,9 @@ from minik8s.images.tarentries import open_tar
 from minik8s.util.host import statefile
 from minik8s.util.linux.privileges import has_root
 
-#: Format 1 has neither devices nor the files that flags name.
-_FORMAT = 2
-_HEADER = "backup.json"
-_STORE = "store.db"
 _API_SERVERS = f"/registry/{storekeys.MASTER_LEASES}"
 _MAX_HEADER_BYTES = 1 << 16
 _CHUNK_BYTES = 1 << 20
-#: What a killed command leaves in the cluster's directory.
-_SCRATCH = ".backup."
-
-
-# -- save --
-
-
-def save(home: Home, file: Path, progress: Progress) -> None:
-    """Save a stopped or running cluster to the new ``file``. Raises ClusterError if its volumes change meanwhile."""
-    with failure.exclusively(home, progress.note):
-        check_target(home, file)
-        Inventory(home).require_data()
-        datadirs.finish_rebuild(home)
-        spec = repair.local_spec(home)
-        is_rootless = isinstance(spec.network, Rootless)
-        with_pod_owners(home, lambda: _write(home, spec, file, progress), is_rootless=is_rootless)
-    if spec.runtime != "native":
-        progress.note(f"the images in {spec.endpoint or spec.runtime} are not in the backup")
-
-
-def check_target(home: Home, file: Path) -> None:
-    if os.path.lexists(file):
-        raise ClusterError(f"{file} exists: remove it, or choose another name")
-    if not file.parent.is_dir():
-        raise ClusterError(f"{file.parent} is not a folder")
-    if file.parent.resolve().is_relative_to(home.path.resolve()):
-        raise ClusterError(f"{file} would be inside the cluster's folder: choose another place")
-
-
-def _write(home: Home, spec: Spec, file: Path, progress: Progress) -> None:
-    _remove_interrupted(home)
-    contents = Inventory(home)
-    with tempfile.TemporaryDirectory(prefix=_SCRATCH, dir=home.path) as directory:
-        scratch = Path(directory)
-        (scratch / "partial").symlink_to(statefile.partial_path(file.absolute()))
-        location = origin.former(home.path) or os.path.realpath(home.path)
-        header = {"format": _FORMAT, "name": home.name, "location": location}
-        if volumes := placement.mounted_volumes(home):
-            fields, note = volumes.backup_header()
-            header |= fields
-            progress.note(note)
-        (scratch / _HEADER).write_bytes(orjson.dumps(header))
-
-        copies = scratch / flagfiles.FOLDER
-        saved_spec = copy.deepcopy(spec)  # its flags will name files that only the backup has
-        userfiles.embed(saved_spec, home, location, copies, progress)
-        added = {str(path.relative_to(scratch)): path for path in (copies, *copies.iterdir())}
-        (scratch / home.spec_file.name).write_bytes(orjson.dumps(saved_spec.as_dict()))
-        added |= {name: scratch / name for name in (home.spec_file.name, _STORE)}
-        left_out = _left_out(contents, home, progress) | {_HEADER, *added} | _store_files(home)
-        with statefile.writing(file) as output, tarfile.open(fileobj=output, mode="w:gz", compresslevel=1) as tar:
-            archive.add(tar, scratch / _HEADER, _HEADER)
-            with _volumes_unchanged(home, progress):
-                _save_store(provider_of(home), scratch / _STORE)
-                _add_trees(tar, home, sorted(os.listdir(home.path)), left_out | {layout.CLUSTER_STORE})
-            stored = datadirs.read(home, scratch / _STORE)  # a backup that cannot be restored is worse than an error
-            _check_volumes(contents, localize.volumes(stored.values, spec, home), home, progress)
-            if os.path.lexists(home.path / layout.CLUSTER_STORE):  # no pod need be frozen for the images
-                _add_trees(tar, home, [layout.CLUSTER_STORE], left_out)
-            for name, path in added.items():
-                archive.add(tar, path, name)
-
-
-def _add_trees(tar: tarfile.TarFile, home: Home, tops: list[str], left_out: set[str]) -> None:
-    for top in tops:
-        for name, _ in archive.walk(home.path, top, lambda name: name not in left_out and _is_saved(name)):
-            archive.add(tar, home.path / name, name)
-
-
-def _remove_interrupted(home: Home) -> None:
-    """Delete what a ``save`` that was killed left, here and beside its target. Call with the cluster's lock."""
-    for scratch in home.path.glob(f"{_SCRATCH}*"):
-        if (scratch / "partial").is_symlink() and not origin.former(home.path):
-            (scratch / "partial").readlink().unlink(missing_ok=True)
-        down.remove_folder(scratch)
-
-
-def _is_saved(name: str) -> bool:
-    return name != "etcd" and classify(name)[0] not in (Kind.LOCAL, Kind.RUNTIME)
-
-
-def _store_files(home: Home) -> set[str]:
-    """Return the names of the members' data, which may lie among a node's files. The snapshot stands for it."""
-    return {f"{member.directory.relative_to(home.path)}/member" for member in store_members(home).values()}
-
-
-def _left_out(contents: Inventory, home: Home, progress: Progress) -> set[str]:
-    """Name and return the user's own files behind links and mounts. Those in the directory itself are saved."""
-    disks = [*contents.links, *contents.users_mounts()]
-    foreign = [name for name, kind in contents.entries.items() if kind is Kind.FOREIGN]
-    names = {name for name in foreign if name.endswith("lost+found") or any(map(Path(name).is_relative_to, disks))}
-    for name in foreign:
-        if name in names or name in (_HEADER, _STORE):
-            progress.note(f"{home.path / name} is not the cluster's, and not in the backup")
-        elif (home.path / name).is_symlink():
-            progress.note(f"{home.path / name} is saved as a link, without what it leads to")
-    return names
-
-
-def _check_volumes(contents: Inventory, volumes: list[localize.Volume], home: Home, progress: Progress) -> None:
-    """Raise ClusterError if the data of a bound volume is missing, and name the volumes that are kept elsewhere."""
-    for volume in volumes:
-        name = f"nodes/{volume.node}/local-volumes/{volume.name}"
-        if not volume.node:
-            progress.note(f"volume {volume.name} was not provisioned on this machine: its data is not in the backup")
-        elif volume.is_bound and name not in contents.entries:
-            was_deleted = (home.node(volume.node) / "deleted-volumes" / volume.name).exists()
-            if not was_deleted:
-                raise ClusterError(
-                    f"the data of volume {volume.name} is missing from {home.path / name}, so no backup was saved: "
-                    "mount its disk, or delete its claim"
-                )
-
-
-def _save_store(provider: Handle, target: Path) -> None:
-    home = provider.home
-    if member := repair.answering_member(home):
-        asyncio.run(_download_snapshot(home, member, target))
-    elif provider.is_running():
-        raise ClusterError(
-            f"the store does not answer; to save its files, stop it first: {provider.stop_command}{disk.hint(home)}"
-        )
-    else:
-        datadirs.export(home, repair.newest_of_quorum(home).source, target)
-
-
-async def _download_snapshot(home: Home, member: str, target: Path) -> None:
-    async with livestore.client(home, member, "no backup was saved") as client:
-        response = await client.request("POST", "/v3/maintenance/snapshot", body={})
-    with target.open("wb") as file:
-        for line in response.content.splitlines():
-            message = orjson.loads(line)
-            if "result" not in message:
-                raise ClusterError(f"the store could not make a snapshot: {message.get('error')}{disk.hint(home)}")
-            file.write(b64decode(message["result"].get("blob", "")))
-
-
-@contextlib.contextmanager
-def _volumes_unchanged(home: Home, progress: Progress) -> Iterator[None]:
-    """Freeze the pods that write to volumes. Raise ClusterError if something else has changed one during the block."""
-    with freezing.writers_frozen(provider_of(home), _volumes(home), progress):
-        before = _volume_versions(home)
-        try:
-            yield
-        except OSError:  # perhaps of a file that was removed or truncated meanwhile
-            _require_versions(home, before)
-            raise
-        _require_versions(home, before)
-
-
-def _volumes(home: Home) -> list[str]:
-    names = [name for name, kind in Inventory(home).entries.items() if kind is Kind.VOLUME]
-    return [name for name in names if not name.startswith(f"{layout.CLUSTER_STORE}/")]
-
-
-def _volume_versions(home: Home) -> set[tuple[str, int, int]]:
-    versions = set()
-    store = _store_files(home)
-    for volume in _volumes(home):
-        try:
-            for name, status in archive.walk(home.path, volume, lambda name: name not in store and _is_saved(name)):
-                versions.add((name, status.st_size, status.st_ctime_ns))
-        except FileNotFoundError as error:
-            raise _volume_changed(home, error.filename) from None
-    return versions
-
-
-def _require_versions(home: Home, versions: set[tuple[str, int, int]]) -> None:
-    if changed := _volume_versions(home) ^ versions:
-        raise _volume_changed(home, home.path / max(changed)[0])
-
-
-def _volume_changed(home: Home, path: Path | str) -> ClusterError:
-    return ClusterError(
-        f"{path} changed while it was being saved, so the backup would be inconsistent; "
-        f"stop the cluster first: {provider_of(home).stop_command}"
-    )
-
-
-# -- restore --
 
 
 def saved_name(file: Path) -> str:
@@ -339,8 +150,8 @@ def _stage(file: Path, staged: Home, home: Home, progress: Progress, *, is_reloc
         contextlib.closing(archive.Extraction(tar, staged.path, header_entry)) as extraction,
     ):
         for entry in archive.entries(tar):
-            is_special_store = entry.name == _STORE and not entry.isreg()
-            if is_special_store or not _is_saved(entry.name):
+            is_special_store = entry.name == STORE and not entry.isreg()
+            if is_special_store or not archive.is_saved(entry.name):
                 raise archive.InvalidArchive(f"unexpected entry {entry.name!r}")
             extraction.extract(entry)
         extraction.finish()
@@ -348,10 +159,10 @@ def _stage(file: Path, staged: Home, home: Home, progress: Progress, *, is_reloc
     _require_complete(extraction.incomplete, progress)
     try:
         changes = _part_from_others(staged, spec, home, header["location"], progress)
-        datadirs.rebuild(staged, spec, staged.path / _STORE, changes, rewinds=True)
+        datadirs.rebuild(staged, spec, staged.path / STORE, changes, rewinds=True)
     except datadirs.DamagedStore as error:
         raise _invalid(file, str(error).replace(f"{staged.path}/", "")) from None
-    (staged.path / _STORE).unlink()
+    (staged.path / STORE).unlink()
     staged.create()
     spec.save(staged)
     if not spec.config.joined:  # a machine that joined stays a part of the same cluster
@@ -386,7 +197,7 @@ def _require_complete(incomplete: list[str], progress: Progress) -> None:
 
 def _restored_spec(staged: Home) -> Spec:
     """Check that the extracted files make a cluster, and return its spec as it is for this user."""
-    for name in (staged.spec_file.name, "pki/ca.key", _STORE):
+    for name in (staged.spec_file.name, "pki/ca.key", STORE):
         if not (staged.path / name).is_file():
             raise archive.InvalidArchive(f"{name} is missing")
     try:
@@ -410,7 +221,7 @@ def _part_from_others(staged: Home, spec: Spec, home: Home, former: str, progres
     address = spec.role.store_address
     if not address:
         return {}
-    values = datadirs.read(staged, staged.path / _STORE).values
+    values = datadirs.read(staged, staged.path / STORE).values
     # stored by <= 0.3.0: such a backup names the other control planes only in its objects
     servers = {key.removeprefix(_API_SERVERS) for key in values if key.startswith(_API_SERVERS)}
     guessed = [f"https://{server}:2379" for server in sorted(servers - {address, spec.host_address})]
@@ -448,12 +259,12 @@ def _reading(file: Path, *, verify: bool = True) -> Iterator[tuple[tarfile.TarFi
 
 def _read_header(tar: tarfile.TarFile) -> tuple[tarfile.TarInfo, dict[str, Any]]:
     entry = tar.next()
-    is_header = entry and entry.name == _HEADER and entry.isreg() and entry.size < _MAX_HEADER_BYTES
+    is_header = entry and entry.name == HEADER and entry.isreg() and entry.size < _MAX_HEADER_BYTES
     content = tar.extractfile(entry) if entry and is_header else None
     header = orjson.loads(content.read()) if content else None
     if not isinstance(header, dict) or not all(isinstance(header.get(key), str) for key in ("name", "location")):
-        raise archive.InvalidArchive(f"it does not start with a valid {_HEADER}")
-    if header.get("format") not in (1, _FORMAT):
+        raise archive.InvalidArchive(f"it does not start with a valid {HEADER}")
+    if header.get("format") not in range(1, archive.FORMAT + 1):
         raise archive.InvalidArchive(f"it has format {header.get('format')}, which needs a newer minik8s")
     assert entry is not None
     return entry, header

@@ -4,9 +4,10 @@
 """
 
 import contextlib
+import select
 import signal
 import socket
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -19,38 +20,44 @@ from minik8s.cluster.providers.interface import Handle
 from minik8s.util.host import system
 
 _REPLY_SECONDS = 60.0
+_ENDED = "its kubelet has ended"
 
 
 @contextlib.contextmanager
-def writers_frozen(provider: Handle, volumes: list[str], progress: Progress) -> Iterator[None]:
-    """Keep the pods that can write to ``volumes``, which are relative to the cluster's directory, frozen in the block.
+def writers_frozen(provider: Handle, volumes: list[Path], progress: Progress) -> Iterator[Callable[[], None]]:
+    """Keep the pods that can write to ``volumes`` frozen in the block.
 
-    Raises ClusterError if a pod may have written even so, before the block or after it.
+    Every node's kubelet must take part, since a pod can mount another node's directory. Raises ClusterError if a pod
+    may have written even so: before the block, after it, or from the yielded function, which is cheap to call.
     """
-    home = provider.home
-    if not volumes or not (home.processes_recorded() or provider.is_running()):
-        yield
-        return
     nodes = provider.spec.node_names
-    paths = [home.path / name for name in volumes]
-    paths += [filesystem.directory_of(home, node) / "root" for node in nodes]  # the root of a kubeadm node
+    paths = [*volumes, *(filesystem.directory_of(provider.home, node) / "root" for node in nodes)]  # of kubeadm's nodes
     parents = {parent for path in paths for parent in path.resolve().parents}
     request = {"volumes": _identities(paths), "parents": _identities(parents)}
     with contextlib.ExitStack() as stack:
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTSTP])  # after Ctrl-Z the pods would stay frozen
         stack.callback(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
-        kubelets = []
-        for node in nodes:
-            kubelet = _Kubelet(provider, node, stack.enter_context(socket.socket(socket.AF_UNIX)))
-            if kubelet.connect():
-                kubelets.append(kubelet)
-            elif any(Path(name).parts[1] == node for name in volumes):
-                raise kubelet.refusal("its kubelet is down, upstream's, or of an earlier release")
+        kubelets = [_Kubelet(provider, node, stack.enter_context(socket.socket(socket.AF_UNIX))) for node in nodes]
+        for kubelet in kubelets:
+            kubelet.connect()
         if frozen := [pod for kubelet in kubelets for pod in kubelet.ask(request)["frozen"]]:
             progress.note(f"frozen while the volumes are copied: {', '.join(frozen)}")
-        yield
-        for kubelet in kubelets:
-            kubelet.ask({})
+
+        def require_frozen() -> None:
+            ended, _, _ = select.select(kubelets, [], [], 0)  # a kubelet sends nothing unasked
+            if ended:
+                raise ended[0].refusal(_ENDED)
+
+        def thaw() -> None:
+            for kubelet in kubelets:
+                kubelet.ask({})
+
+        try:
+            yield require_frozen
+        except ClusterError:
+            thaw()  # if a volume has changed, a kubelet may know why
+            raise
+        thaw()
 
 
 def _identities(paths: Iterable[Path]) -> list[tuple[int, int]]:
@@ -65,28 +72,32 @@ class _Kubelet:
         self._node = node
         self._connection = connection
 
-    def connect(self) -> bool:
+    def fileno(self) -> int:
+        return self._connection.fileno()
+
+    def connect(self) -> None:
         self._connection.settimeout(_REPLY_SECONDS)
         try:
             with system.socket_path(self._provider.home.node(self._node) / "freeze.sock") as path:
                 self._connection.connect(path)
         except OSError:
-            return False
-        return True
+            raise self.refusal("its kubelet is down, upstream's, or of an earlier release") from None
 
     def ask(self, request: dict[str, Any]) -> dict[str, Any]:
         try:
             self._connection.sendall(orjson.dumps(request) + b"\n")
             with self._connection.makefile("rb") as replies:
                 reply: dict[str, Any] = orjson.loads(replies.readline())
-        except OSError, ValueError:
+        except TimeoutError:
             raise self.refusal("its kubelet does not answer") from None
+        except OSError, ValueError:
+            raise self.refusal(_ENDED) from None
         if "error" in reply:
             raise self.refusal(reply["error"])
         return reply
 
     def refusal(self, reason: str) -> ClusterError:
         return ClusterError(
-            f"no backup was saved, because the volumes of {self._node} cannot be kept unchanged: {reason}; "
+            f"no backup was saved, because the pods of {self._node} cannot be kept from writing: {reason}; "
             f"try again, or stop the cluster first: {self._provider.stop_command}"
         )

@@ -26,7 +26,7 @@ from minik8s.cluster.providers.compose.project import Project, engine_socket, mo
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.selection import TOOLBOX_VARIABLE
 from minik8s.cluster.state.spec import Spec
-from minik8s.util.host import statefile
+from minik8s.util.host import outputfile, statefile
 
 PKI = Path("/pki")
 API_SERVER = "https://apiserver-lb:6443"
@@ -139,7 +139,7 @@ def _copy_out(api: Any, container: str, file: Path) -> None:
     with tempfile.TemporaryFile(dir=file.parent) as download:
         download.writelines(chunks)
         download.seek(0)
-        with tarfile.open(fileobj=download, mode="r:") as archive, statefile.writing(file) as target:
+        with tarfile.open(fileobj=download, mode="r:") as archive, outputfile.writing(file) as target:
             content = archive.extractfile(file.name)
             assert content
             shutil.copyfileobj(content, target)

@@ -11,7 +11,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.operations.lifecycle import relocation
 from minik8s.cluster.operations.lifecycle.down import take_down
-from minik8s.cluster.operations.recovery import backup
+from minik8s.cluster.operations.recovery import backup, saving
 from minik8s.cluster.operations.rewrites import localize
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory, origin, target
@@ -59,7 +59,7 @@ def copied(original):
 
 def restored(original):
     file = original.path.parent / "backup.tgz"
-    backup.save(original, file, QUIET)
+    saving.save(original, file, QUIET)
     backup.restore(file, home := Home("trial"), QUIET)
     return home
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.operations.recovery import archive, backup
+from minik8s.cluster.operations.recovery import backup, packing, saving
 from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
@@ -36,7 +36,7 @@ def saved(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (volume / "outside").symlink_to("/etc")
     if os.geteuid() == 0:
         os.chown(volume / "same", 999, 998)
-    backup.save(home, parent / "backup.tgz", QUIET)
+    saving.save(home, parent / "backup.tgz", QUIET)
     return parent / "backup.tgz"
 
 
@@ -107,30 +107,21 @@ def test_a_dry_run_tries_the_file_and_leaves_nothing(saved: Path, tmp_path: Path
 
 def test_save_does_not_overwrite_a_file(saved: Path) -> None:
     with pytest.raises(ClusterError, match="exists: remove it"):
-        backup.save(Home("demo", saved.parent), saved, QUIET)
+        saving.save(Home("demo", saved.parent), saved, QUIET)
 
 
 def test_save_fails_if_a_pod_writes_meanwhile(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     home = stopped_cluster(tmp_path / "home")
     (home.path / VOLUME).mkdir(parents=True)
-    add = archive.add
+    pack = packing.Packer.pack
 
-    def add_while_a_pod_writes(archive: tarfile.TarFile, path: Path, name: str) -> None:
-        add(archive, path, name)
+    def pack_while_a_pod_writes(packer, path, name, status):
+        yield from pack(packer, path, name, status)
         (home.path / VOLUME / "notes").write_text(name)
 
-    monkeypatch.setattr(archive, "add", add_while_a_pod_writes)
-    with pytest.raises(ClusterError, match=r"notes changed while it was being saved.*mk8s down"):
-        backup.save(home, tmp_path / "backup.tgz", QUIET)
-    assert os.listdir(tmp_path) == ["home"]
-
-
-def test_save_refuses_a_volume_whose_pods_may_run_and_cannot_be_frozen(tmp_path: Path) -> None:
-    home = stopped_cluster(tmp_path / "home")
-    (home.path / VOLUME).mkdir(parents=True)
-    (home.run / "kubelet-node-1.pid").write_text("{}")
-    with pytest.raises(ClusterError, match=r"volumes of node-1 cannot be kept unchanged.*mk8s down"):
-        backup.save(home, tmp_path / "backup.tgz", QUIET)
+    monkeypatch.setattr(packing.Packer, "pack", pack_while_a_pod_writes)
+    with pytest.raises(ClusterError, match=r"notes changed while it was being saved.*stop what writes to it"):
+        saving.save(home, tmp_path / "backup.tgz", QUIET)
     assert os.listdir(tmp_path) == ["home"]
 
 
@@ -150,12 +141,12 @@ def test_save_refuses_a_missing_volume_and_names_what_it_leaves_out(tmp_path: Pa
     (home.path / ".backup.killed/partial").symlink_to(tmp_path / ".earlier.tgz.1")
     (tmp_path / ".earlier.tgz.1").touch()
     with pytest.raises(ClusterError, match="the data of volume pvc-1 is missing"):
-        backup.save(home, tmp_path / "backup.tgz", QUIET)
+        saving.save(home, tmp_path / "backup.tgz", QUIET)
     assert [*tmp_path.glob("*.tgz*"), *home.path.glob(".backup.*")] == []
 
     (home.path / VOLUME).mkdir(parents=True)
     output = io.StringIO()
-    backup.save(home, tmp_path / "backup.tgz", Progress(output))
+    saving.save(home, tmp_path / "backup.tgz", Progress(output))
     assert "volume share was not provisioned" in output.getvalue()
     assert "/etc/resolv.conf (--resolv-conf) is not in the backup" in output.getvalue()
 
@@ -230,7 +221,7 @@ NOT_BACKUPS = {
         {"name": f"{VOLUME}/out", "type": tarfile.SYMTYPE, "linkname": "/etc/hostname"},
         {"name": "x", "type": tarfile.LNKTYPE, "linkname": f"{VOLUME}/out"},
     ),
-    "a sparse map": repacked({"name": "x", "pax_headers": {"GNU.sparse.map": "0,0", "GNU.sparse.size": "9000"}}),
+    "a sparse key": repacked({"name": "pki/x", "pax_headers": {"GNU.sparse.map": "0,0", "GNU.sparse.size": "9000"}}),
     "a name twice": repacked({"name": "pki/ca.key"}),
 }
 

@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.operations.recovery import backup, rotation, volumerestore
+from minik8s.cluster.operations.recovery import backup, rotation, saving, volumerestore
 from minik8s.cluster.operations.store import datadirs
 from minik8s.cluster.operations.workflow import runner
 from minik8s.cluster.operations.workflow.journal import Journal
@@ -64,7 +64,7 @@ def test_a_backup_is_restored_under_its_own_name(tmp_path, volumes, is_purged):
     notes = home.node("node-1") / CLAIM
     notes.parent.mkdir(parents=True)
     notes.write_text("saved")
-    backup.save(home, tmp_path / "saved.tgz", QUIET)
+    saving.save(home, tmp_path / "saved.tgz", QUIET)
     if is_purged:
         Pki(volumes().pki).authority("ca", "kubernetes")  # as `docker compose run` has the service pki do
         toolbox.copy_authorities(home.pki, toolbox.PKI)
@@ -83,7 +83,7 @@ def test_a_backup_whose_pod_writes_to_the_machine_is_not_restored_beside_its_ori
     home = volumes()
     Pki(home.pki).authority("ca", "kubernetes")
     datadirs.rebuild(home, Spec.load(home), None, {"/registry/pods/ns/p": pod}, rewinds=False)
-    backup.save(home, tmp_path / "saved.tgz", QUIET)
+    saving.save(home, tmp_path / "saved.tgz", QUIET)
     engine = Project.engine().__enter__()
     engine.volumes.return_value = {"Volumes": [{"Name": name} for name in ("x_pki", "x_pods", "y_pki", "y_pods")]}
     with monkeypatch.context() as second_clone:

@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.health import status
-from minik8s.cluster.operations.recovery import backup, snapshotrestore
+from minik8s.cluster.operations.recovery import saving, snapshotrestore
 from minik8s.cluster.operations.store import datadirs, repair, snapshots
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state.home import Home
@@ -64,7 +64,7 @@ def test_a_damaged_member_says_why_in_one_line(tmp_path: Path, damage, diagnosis
 
 @pytest.mark.parametrize(
     "save",
-    [repair.take_snapshot, lambda home: backup.save(home, home.path.parent / "saved.tgz", QUIET)],
+    [repair.take_snapshot, lambda home: saving.save(home, home.path.parent / "saved.tgz", QUIET)],
     ids=["snapshot", "backup"],
 )
 def test_saving_names_the_full_disk_that_stopped_the_store(tmp_path: Path, monkeypatch, save) -> None:
@@ -136,7 +136,7 @@ def test_a_damaged_snapshot_is_refused_and_can_be_removed(tmp_path: Path, conten
     "command",
     [
         lambda home: snapshotrestore.restore_snapshot(home, {KEY: VALUE}, [], QUIET),
-        lambda home: backup.save(home, home.path.parent / "saved.tgz", QUIET),
+        lambda home: saving.save(home, home.path.parent / "saved.tgz", QUIET),
     ],
     ids=["snapshot restore", "backup save"],
 )
