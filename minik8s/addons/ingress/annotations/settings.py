@@ -189,7 +189,7 @@ def read(ingress: Object, *, stand_in: str) -> Settings:
     settings.denied = _networks(reader, "denylist-source-range")
     settings.satisfy_any = reader.get("satisfy", _is_any, False)
     settings.limits = _limits(reader, ingress)
-    unlimited = reader.get_limit("limit-whitelist", _network_list, ())
+    unlimited: Networks = reader.get_limit("limit-whitelist", _network_list, ())
     settings.unlimited = reader.get_limit("limit-allowlist", _network_list, unlimited)
     settings.service_upstream = reader.get("service-upstream", _boolean, False)
     try:
