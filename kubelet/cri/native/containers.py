@@ -18,7 +18,7 @@ from typing import Any
 
 from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubelet import criapi
-from minik8s.kubelet.cri.native import devices, limitview, plain, singleuser, spec, usage
+from minik8s.kubelet.cri.native import devices, limitview, plain, singleuser, spec, survey, usage
 from minik8s.kubelet.cri.native.images import NativeImages, only_host_image
 from minik8s.kubelet.cri.native.imagestore.store import ImageFiles
 from minik8s.kubelet.cri.native.node import NodeState
@@ -28,7 +28,7 @@ from minik8s.kubelet.cri.native.shimclient import ShimConnection, ShimGone
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
 from minik8s.kubelet.criapi import ContainerState, NotFound
 from minik8s.util import wait
-from minik8s.util.host import trees
+from minik8s.util.host import system, trees
 from minik8s.util.linux.privileges import other_users
 
 logger = logging.getLogger(__name__)
@@ -134,6 +134,7 @@ class Containers:
 
     async def start(self, container_id: str) -> None:
         landlock = await self._landlock_rules(self.get(container_id))
+        surveyed = await self._survey(self.get(container_id))
         record = self.get(container_id)  # it may have been removed meanwhile
         if record.state is not ContainerState.CREATED or record.id in self._shims:
             raise RuntimeServiceError(f"container {container_id[:12]} is {record.state.value}, not CONTAINER_CREATED")
@@ -167,6 +168,7 @@ class Containers:
             devices_limited=devices_limited,
             pod_files=self._sandboxes.pod_files(sandbox),
             hide=self._node.hide,
+            surveyed=surveyed,
             landlock=landlock,
             log_limits=self._node.log_limits,
             target=self._target_pid(record),
@@ -218,6 +220,19 @@ class Containers:
             return limitview.create(self._node.records.container_directory(record.id), limit, volumes)
         except OSError as error:
             raise RuntimeServiceError(f"failed to start container: {error}") from error
+
+    async def _survey(self, record: ContainerRecord) -> list[str] | None:
+        """Return what to mask among a rootless container's programs; None if an overlay can guard them instead.
+
+        That takes a subordinate id, and the kernel refuses it on a directory with mounts below it.
+        """
+        if self._sandboxes.get(record.sandbox_id).mode != "user":
+            return None
+        roots = list(self._images.files(record.config.image).programs)
+        below = tuple(f"{root}/" for root in roots)
+        if not roots or (other_users() and not any(path.startswith(below) for path in system.mount_points())):
+            return None
+        return await asyncio.to_thread(survey.private_paths, roots, self._node.state_dir)
 
     async def _landlock_rules(self, record: ContainerRecord) -> list[tuple[str, int]]:
         node = self._node

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from pathlib import Path
 
+from minik8s.kubelet.cri.native import survey
 from minik8s.kubelet.cri.shim import landlock, private
 from minik8s.kubelet.images import host
 
@@ -44,10 +45,10 @@ def rules(directory: str, state_directory: str, hide: Sequence[str], *, readonly
     if not landlock.is_available():
         return []
     roots = host.programs()
-    # Elsewhere, the private files are another user's.
-    own = [*(root for root in roots if os.access(root, os.W_OK)), private.LOCAL]
+    own = private.users_own(roots)
     listings = host.listings_directory(state_directory)
     hidden = {*hide, *(private.find_for_user(own, listings) if os.geteuid() else private.find_afresh(own))}
+    hidden.update(survey.private_paths(roots, state_directory))
     parents = {str(parent) for path in hidden for parent in Path(path).parents}
     programs = [part for root in roots for part in _without(root, hidden, parents)]
     return [

@@ -4,11 +4,14 @@
 Each directory is listed again when it has changed, as it does with a new file. A file's new mode changes no directory,
 so the few that changed last are always listed again, and also the last few below ``/usr/local``. Only
 :func:`find` can miss a new mode for that hour.
+
+Run as a program, with the listings' directory and the roots, this prints the result of :func:`survey`, marshalled.
 """
 
 import marshal
 import posix
 import stat
+import sys
 import time
 
 LOCAL = "/usr/local"
@@ -23,12 +26,17 @@ type _Owner = tuple[int, int] | None
 _PUBLIC_DIRECTORY = stat.S_IROTH | stat.S_IXOTH
 _ALWAYS_LISTED = 16
 _MAX_AGE_SECONDS = 3600
+_SURVEY_MAX_AGE_SECONDS = 86_400
+#: Of the directories in which a new application shows, such as ``/usr/src`` and ``/usr/share/shop``, below a root.
+_WATCHED_DEPTH = 2
+#: What a user namespace shows for every id that it does not map, such as root's.
+_OVERFLOW_ID = 65534
 _NEVER_CURRENT = -1  # in place of a change time
 
 
 def find(roots: list[str], cache_directory: str) -> list[str]:
     """Return the private files and the outermost private directories below ``roots``. Links are not followed."""
-    return _find(roots, f"{cache_directory}/{FILE_PREFIX}", None)
+    return _find(roots, f"{cache_directory}/{FILE_PREFIX}", None)[0]
 
 
 def find_for_user(roots: list[str], cache_directory: str) -> list[str]:
@@ -36,7 +44,29 @@ def find_for_user(roots: list[str], cache_directory: str) -> list[str]:
 
     The kernel refuses it the private files of others.
     """
-    return _find(roots, f"{cache_directory}/{FILE_PREFIX}own-", (posix.geteuid(), posix.getegid()))
+    return _find(roots, f"{cache_directory}/{FILE_PREFIX}own-", (posix.geteuid(), posix.getegid()))[0]
+
+
+def users_own(roots: list[str]) -> list[str]:
+    """Return the roots in which this process's user is likely to have files: those it may write, and ``/usr/local``."""
+    return [*(root for root in roots if posix.access(root, posix.W_OK)), LOCAL]
+
+
+def survey(roots: list[str], cache_directory: str) -> tuple[list[str], list[str], dict[str, int]]:
+    """As :func:`find_for_user`, but without ``/usr/local``, and with listings that last a day.
+
+    Return the private paths, the directories with files of the user, and the change times of the other directories
+    that are most likely to get a private file: those near the top, and those that changed last.
+    """
+    user, group = (-1 if each == _OVERFLOW_ID else each for each in (posix.geteuid(), posix.getegid()))
+    prefix = f"{cache_directory}/{FILE_PREFIX}distribution-"
+    private, listings = _find(roots, prefix, (user, group), _SURVEY_MAX_AGE_SECONDS, skipped=LOCAL)
+    times = {path: listing[0] for path, listing in listings.items() if listing[0] != _NEVER_CURRENT}
+    depth = max(root.count("/") for root in roots) + _WATCHED_DEPTH
+    watched = [path for path in times if path.count("/") <= depth] + sorted(times, key=times.__getitem__)[
+        -_ALWAYS_LISTED:
+    ]
+    return private, [path for path in listings if path not in times], {path: times[path] for path in watched}
 
 
 def find_afresh(roots: list[str]) -> list[str]:
@@ -44,31 +74,35 @@ def find_afresh(roots: list[str]) -> list[str]:
     return sorted(_search(roots, {}, None)[0])
 
 
-def _find(roots: list[str], prefix: str, owner: _Owner) -> list[str]:
+def _find(
+    roots: list[str], prefix: str, owner: _Owner, max_age: float = _MAX_AGE_SECONDS, *, skipped: str = ""
+) -> tuple[list[str], dict[str, _Listing]]:
     if not roots:
-        return []
+        return [], {}
     cache = prefix + "".join(roots).replace("/", "-")[1:][-200:]
-    listed_at, known = _load(cache)
+    listed_at, known = _load(cache, max_age)
     by_age = sorted(known, key=lambda path: known[path][0])
     recent = by_age[-_ALWAYS_LISTED:] + [path for path in by_age if _is_local(path)][-_ALWAYS_LISTED:]
-    private, listings = _search(roots, {path: known[path] for path in known.keys() - recent}, owner)
+    private, listings = _search(roots, {path: known[path] for path in known.keys() - recent}, owner, skipped)
     if listings != known:
         _save(cache, listed_at, listings)
-    return sorted(private)
+    return sorted(private), listings
 
 
 def _is_local(path: str) -> bool:
     return f"{path}/".startswith(f"{LOCAL}/")
 
 
-def _search(roots: list[str], known: dict[str, _Listing], owner: _Owner) -> tuple[set[str], dict[str, _Listing]]:
+def _search(
+    roots: list[str], known: dict[str, _Listing], owner: _Owner, skipped: str = ""
+) -> tuple[set[str], dict[str, _Listing]]:
     """Return the private paths at and below ``roots``, and the present listings by directory."""
     listings: dict[str, _Listing] = {}
     private = set()
     pending = list(roots)
     while pending:
         path = pending.pop()
-        if path in listings:  # one root may be inside another
+        if path in listings or path == skipped:  # one root may be inside another
             continue
         try:
             info = posix.lstat(path)
@@ -113,7 +147,7 @@ def _list(directory: str, changed: int, owner: _Owner) -> _Listing:
     return changed, directories, private
 
 
-def _load(cache: str) -> tuple[float, dict[str, _Listing]]:
+def _load(cache: str, max_age: float) -> tuple[float, dict[str, _Listing]]:
     """Return the time of the oldest listing, and the listings by directory. There are none if they are too old."""
     now = time.time()
     try:
@@ -121,7 +155,7 @@ def _load(cache: str) -> tuple[float, dict[str, _Listing]]:
             listed_at, listings = marshal.loads(file.read())
     except OSError, EOFError, ValueError, TypeError:
         return now, {}
-    return (listed_at, listings) if 0 <= now - listed_at < _MAX_AGE_SECONDS else (now, {})
+    return (listed_at, listings) if 0 <= now - listed_at < max_age else (now, {})
 
 
 def _save(cache: str, listed_at: float, listings: dict[str, _Listing]) -> None:
@@ -135,3 +169,7 @@ def _save(cache: str, listed_at: float, listings: dict[str, _Listing]) -> None:
             posix.unlink(temporary)
         except OSError:
             pass
+
+
+if __name__ == "__main__":
+    sys.stdout.buffer.write(marshal.dumps(survey(sys.argv[2:], sys.argv[1])))

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 _WALL = 0x40000000  # for waitpid: also a child that sends no SIGCHLD
 _NO_OWNER = 4294967294  # an id that no file has
+_SUBORDINATE_STRANGER = 65533  # in a rootless cluster's namespace, which maps no higher ids than 65535
 _ownerless: list[int] = []
 
 
@@ -91,18 +92,20 @@ def guard(spec: ContainerSpec, trees: dict[str, int], disowned: set[str]) -> set
     """Replace the mounts that are not ``disowned`` by overlays of a stranger's, and return the paths where that works.
 
     An overlay opens a file only if whoever mounted it may do so too, so even root gets what the mode gives to others.
-    It takes root, and cannot be mapped for a pod with users of its own. Call in a private mount namespace.
+    It takes root or subordinate ids, and cannot be mapped for a pod with users of its own. Call in a private mount
+    namespace.
     """
     wanted = [path for path in trees if path not in disowned]
-    if not wanted or spec["mode"] != "root" or spec["users"]:
+    if not wanted or spec["surveyed"] is not None or spec["users"]:
         return set()
+    mount = _mount_as_stranger if spec["mode"] == "root" else _mount_as_subordinate
     guarded = set()
     empty = spec["directory"] + "/empty"  # an overlay without an upper layer needs two lower ones
     posix.mkdir(empty, 0o755)
     below = paths.by_descriptor(posix.open(empty, paths.O_PATH | posix.O_CLOEXEC))
     for path in wanted:
         try:
-            _mount_as_stranger(below, f"lowerdir={path}:{below}")
+            mount(below, f"lowerdir={path}:{below}")
         except OSError:  # such as on two overlays already; private_paths covers it
             continue
         posix.close(trees[path])
@@ -124,17 +127,32 @@ def _mount_as_stranger(target: str, options: str) -> None:
         syscalls.prctl(syscalls.PR_SET_DUMPABLE, 0)  # a new identity may have allowed it
 
 
+def _mount_as_subordinate(target: str, options: str) -> None:
+    """Mount in a child, since the user's supplementary groups have no ids here, and so could not be taken again."""
+    child = syscalls.clone(0)
+    if not child:
+        try:
+            posix.setgroups([])
+            syscalls.set_file_ids(_SUBORDINATE_STRANGER, _SUBORDINATE_STRANGER)
+            syscalls.mount("overlay", target, "overlay", syscalls.MS_RDONLY | syscalls.MS_NODEV, f"{options},userxattr")
+            posix._exit(0)
+        finally:
+            posix._exit(1)
+    if posix.waitpid(child, _WALL)[1]:
+        raise OSError("a subordinate user cannot mount an overlay")
+
+
 def private_paths(spec: ContainerSpec, roots: list[str]) -> list[str]:
     """Return the paths to mask: the private ones below ``roots``, which are in the program directories.
 
     Where the image has a file of its own, that covers the host's.
     """
-    if roots and spec["mode"] == "user":
-        # The pod has only its user's rights. That user's files are not among the distribution's.
-        own = [path for path in roots if posix.access(path, posix.W_OK)] + [private.LOCAL]
-        found = private.find_for_user(own, spec["listings"])
-    else:
+    if not roots or spec["mode"] == "root":
         found = private.find_afresh(roots)
+    elif (surveyed := spec["surveyed"]) is None:
+        found = private.find_for_user(roots, spec["listings"])
+    else:
+        found = private.find_for_user(private.users_own(roots), spec["listings"]) + surveyed
     layers = [join(spec["layers"], name) for name in spec["lower"]]
     return [path for path in found if not any(isfile(layer + path) for layer in layers)]
 

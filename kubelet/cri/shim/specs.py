@@ -64,6 +64,7 @@ class ContainerSpec(OverlaySpec):
     # Files
     programs: list[str]  # the host's directories, such as /usr, that are mounted as part of the image
     listings: str  # the directory for what is known of their private files
+    surveyed: list[str] | None  # without root, the private files in the distribution's directories, if they are known
     hide: list[str]  # paths to hide from the container
     mounts: list[Mount]
     images: dict[str, ImageVolume]  # the mounts that are image volumes, by target

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri import hostprograms
+from minik8s.kubelet.cri.native import survey
 from minik8s.kubelet.cri.shim import private
 from minik8s.kubelet.criapi import Mount
 from minik8s.kubelet.images import host
@@ -68,6 +69,37 @@ def test_a_new_mode_of_the_users_own_file_is_found_in_an_old_directory(usr, monk
     assert str(public) not in private.find_for_user([str(usr)], str(usr.parent))
     public.chmod(0o600)
     assert str(public) in private.find_for_user([str(usr)], str(usr.parent))
+
+
+def test_a_users_container_is_kept_from_private_files_in_directories_that_the_user_cannot_write(usr, monkeypatch):
+    monkeypatch.setattr(private, "users_own", lambda _: [])
+
+    def surveyed():
+        return [os.path.relpath(path, usr) for path in survey.private_paths([str(usr)], str(usr.parent))]
+
+    assert surveyed() == ["data", "etc/key"]
+    write(usr / "etc/later", 0o640)
+    monkeypatch.setattr(survey, "_search", None)  # a directory with the user's files needs no new search
+    assert surveyed() == ["data", "etc/key", "etc/later"]
+
+
+def test_a_survey_is_repeated_for_a_new_application_and_after_some_minutes(usr, monkeypatch):
+    monkeypatch.setattr(private, "users_own", lambda _: [])
+    searches = []
+    search = survey._search
+    monkeypatch.setattr(survey, "_search", lambda *arguments: searches.append(1) or search(*arguments))
+    arguments = ([str(usr)], str(usr.parent))
+    assert survey.private_paths(*arguments) == survey.private_paths(*arguments)
+    assert len(searches) == 1
+    before = usr.stat().st_ctime_ns
+    (usr / "app").mkdir(mode=0o700)
+    while usr.stat().st_ctime_ns == before:  # the kernel's clock is coarse
+        os.utime(usr)
+    assert str(usr / "app") in survey.private_paths(*arguments)
+    later = time.time() + 301
+    monkeypatch.setattr(time, "time", lambda: later)
+    survey.private_paths(*arguments)
+    assert len(searches) == 3
 
 
 def test_an_old_directory_is_listed_once_an_hour(usr, monkeypatch):
