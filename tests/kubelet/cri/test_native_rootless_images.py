@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import tempfile
 from pathlib import Path
 
 import orjson
@@ -140,6 +141,20 @@ def test_with_subordinate_ids_images_run_as_they_do_for_root(home):
     assert_read_only(said["sys"]["log"])
     assert_read_only(said["sys-of-node"]["log"])
     assert said["left"] == [], "a server that dropped its privileges ends with its node"
+
+
+@pytest.mark.parametrize("subordinate_ids", [False, True])
+def test_the_host_image_lacks_the_private_files_of_the_user_and_of_its_group(home, subordinate_ids):
+    with tempfile.TemporaryDirectory(prefix="mk8s-test-", dir="/usr/src") as folder:
+        os.chmod(folder, 0o755)
+        for name, owner, mode in (("public", NOBODY, 0o644), ("own", NOBODY, 0o600), ("groups", 0, 0o640)):
+            Path(folder, name).write_text(f"{name}\n")
+            os.chown(f"{folder}/{name}", owner, NOBODY)
+            os.chmod(f"{folder}/{name}", mode)
+        read = {"image": "mk8s.local/host", "command": ["sh", "-c", f"cd {folder}; cat public own groups 2>&-"]}
+        cases = {"alone": read, "beside-a-volume": read | {"mounts": [f"{folder}/new"]}}
+        said = run(home, cases, subordinate_ids=subordinate_ids)
+    assert [said[name]["log"] for name in cases] == [["public"], ["public"]]
 
 
 #: Runs a command on cgroup v2, in a unit that is delegated to nobody, and removes that.
