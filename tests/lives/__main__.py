@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from minik8s.checkout import ROOT
-from tests.lives import sandbox, scripts
+from tests.lives import sandbox, scripts, surroundings
 from tests.lives.scripts import Life
 
 
@@ -178,6 +178,8 @@ def main():
         sys.exit("a life needs namespaces of its own: run this with sudo")
     if lives:  # the launcher may have to install packages, and a life has no way out
         subprocess.run([run.checkout / "mk8s", "--help"], stdout=subprocess.DEVNULL, check=True)
+    if any("previous" in life.features for life in lives.values()):
+        surroundings.provide_previous_release()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: run.stop.set())
     with ThreadPoolExecutor(options.jobs) as pool:

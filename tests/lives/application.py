@@ -2,20 +2,42 @@
 
 import base64
 import contextlib
+import functools
 import hashlib
 import http.client
+import tempfile
 import threading
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import yaml
 
+from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.planning.parts import Request
 from tests.lives.client import CORE, Refused, exchange
 from tests.lives.guarantees import DONE, KEPT, NotYet, require, soon
+from tests.lives.machines import FOLDER
 
 HOST_IMAGE = "mk8s.local/host"
 LABEL = "in-the-model"
 _SERVER = Path(__file__).with_name("server.py").read_text()
+_WEBHOOK = Path(__file__).with_name("webhook.py").read_text()
+
+
+def _object(kind, name, version="v1", **fields):
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def _deployment(name, labels, node, pod):
+    pod["nodeSelector"] = {"kubernetes.io/hostname": node}
+    pod["tolerations"] = [{"key": "node-role.kubernetes.io/control-plane", "operator": "Exists"}]
+    spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
+    return _object("Deployment", name, "apps/v1", spec=spec)
+
+
+def _apply(cluster, *objects):
+    for body in objects:
+        soon(functools.partial(cluster.api.apply, body), DONE, f"{cluster.name} accepts a {body['kind']}")
 
 
 def text_object(key, text):
@@ -79,9 +101,7 @@ def deploy(cluster, name, node, volumes, ledgers, image=HOST_IMAGE):
             continue
         mode = "ReadWriteMany" if volume == "shared" else "ReadWriteOnce"
         claim = {"accessModes": [mode], "resources": {"requests": {"storage": "1Mi"}}}
-        objects.append(
-            {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": volume}, "spec": claim}
-        )
+        objects.append(_object("PersistentVolumeClaim", volume, spec=claim))
         sources.append({"name": volume, "persistentVolumeClaim": {"claimName": volume}})
     container = {
         "name": "server",
@@ -90,17 +110,44 @@ def deploy(cluster, name, node, volumes, ledgers, image=HOST_IMAGE):
         "env": [{"name": "LEDGERS", "value": " ".join(ledgers)}, {"name": "RES_OPTIONS", "value": "timeout:1"}],
         "volumeMounts": [{"name": volume, "mountPath": f"/v/{volume}"} for volume in volumes],
     }
-    pod = {"containers": [container], "volumes": sources, "nodeSelector": {"kubernetes.io/hostname": node}}
-    pod["tolerations"] = [{"key": "node-role.kubernetes.io/control-plane", "operator": "Exists"}]
-    labels = {"app": name}
-    spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
-    objects.append({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec})
-    for body in objects:
-        soon(lambda body=body: cluster.api.apply(body), DONE, f"{cluster.name} accepts objects")
+    _apply(cluster, *objects, _deployment(name, {"app": name}, node, {"containers": [container], "volumes": sources}))
     cluster.state.applications[name] = list(volumes)
     for volume in volumes:
         cluster.state.volumes.setdefault(volume, {})
     ask(cluster, name)
+
+
+def deploy_webhook(cluster, node):
+    """Run a pod without which the namespace takes no ConfigMap, not even that of a new CA."""
+    tls = Path(tempfile.mkdtemp(dir=FOLDER))
+    pki = Pki(tls)
+    pki.authority("ca", "hook")
+    pki.ensure(Request("hook", "hook", sans=("hook.default.svc",), server=True))
+    labels = {"role": "hook"}
+    container = {"name": "hook", "image": HOST_IMAGE, "command": ["python3", "-IS", "-c", _WEBHOOK]}
+    container["volumeMounts"] = [{"name": "tls", "mountPath": "/tls"}]
+    pod = {"containers": [container], "volumes": [{"name": "tls", "secret": {"secretName": "hook"}}]}
+    client = {"service": {"namespace": "default", "name": "hook"}}
+    client["caBundle"] = base64.b64encode((tls / "ca.crt").read_bytes()).decode()
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "resources": ["configmaps"]}
+    webhook = {"name": "hook.example.com", "clientConfig": client, "rules": [rule], "sideEffects": "None"}
+    webhook["namespaceSelector"] = {"matchLabels": {"kubernetes.io/metadata.name": "default"}}
+    webhook["admissionReviewVersions"] = ["v1"]
+    soon(lambda: cluster.api.get(f"{CORE}/configmaps/kube-root-ca.crt"), DONE, "the namespace has the CA")
+    _apply(
+        cluster,
+        _object("Secret", "hook", stringData={name: (tls / name).read_text() for name in ("hook.crt", "hook.key")}),
+        _object("Service", "hook", spec={"selector": labels, "ports": [{"port": 443, "targetPort": 8443}]}),
+        _deployment("hook", labels, node, pod),
+        _object("ValidatingWebhookConfiguration", "hook", "admissionregistration.k8s.io/v1", webhooks=[webhook]),
+    )
+    cluster.state.has_webhook = True
+
+
+def expose(cluster):
+    """Give ``app`` the NodePort 30080."""
+    ports = [{"port": 80, "targetPort": 8080, "nodePort": 30080}]
+    _apply(cluster, _object("Service", "app", spec={"type": "NodePort", "selector": {"app": "app"}, "ports": ports}))
 
 
 def pods(cluster, name):
@@ -161,8 +208,7 @@ def write_everywhere(cluster, mark):
     """Store ``mark``, which is new, in objects, in every volume and in the registry, and expect it there."""
     state = cluster.state
     for key in (f"configmaps/{mark}", "secrets/latest"):
-        body = text_object(key, f"text of {mark}")
-        soon(lambda body=body: cluster.api.apply(body), DONE, f"{cluster.name} accepts a write")
+        _apply(cluster, text_object(key, f"text of {mark}"))
         state.objects.texts[key] = f"text of {mark}"
     for name, volumes in state.applications.items():
         note = [f"{mark}-{name}", mark, str(cluster.machine.home / "private")]

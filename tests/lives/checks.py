@@ -1,7 +1,10 @@
 """Compares the clusters and the machines with the model."""
 
+import base64
 import contextlib
 import hashlib
+import http.client
+import json
 import os
 import re
 import tarfile
@@ -11,6 +14,7 @@ import psutil
 import yaml
 
 from tests.lives import application
+from tests.lives.client import Client, exchange
 from tests.lives.guarantees import DONE, KEPT, PURGED, UNTOUCHED, NotYet, require, require_equal, soon
 from tests.lives.machines import sh
 
@@ -62,10 +66,39 @@ def contents(cluster, marks, guarantee=KEPT):
             require_equal(answer["files"][volume], state.volumes[volume], guarantee, what)
         for volume, ledger in answer["ledgers"].items():
             require(application.is_whole(ledger), DONE, f"the volume {volume} is of no one moment: {ledger}")
+    if state.has_webhook:
+        trial = ("POST", f"{application.CORE}/configmaps?dryRun=All", {"metadata": {"name": "trial"}})
+        soon(lambda: cluster.api.request(*trial), guarantee, f"the webhook of {cluster.name} admits a write")
     if state.has_registry:
         what = f"the registry of {cluster.name}"
         (blobs,) = soon(lambda: [application.read_blobs(cluster, marks)], guarantee, f"{what} answers")
         require(blobs == state.blobs, guarantee, f"{what} has {sorted(blobs)}, expected {sorted(state.blobs)}")
+
+
+def answers_at(cluster, address, port, guarantee):
+    """Check that a port of the machine leads to this cluster's ``app``, and not to a copy's."""
+
+    def answer():
+        return exchange(http.client.HTTPConnection(address, port, timeout=5), "POST", "/", "{}")[1]
+
+    files = json.loads(soon(answer, guarantee, f"app of {cluster.name} answers at {address}:{port}"))["files"]
+    require_equal(files["data"], cluster.state.volumes["data"], guarantee, f"{address}:{port} shows another volume")
+
+
+def context_works(kubeconfig, context, cluster, guarantee):
+    """Check that a context of the user's kubeconfig leads to the cluster, unless a purge has removed it."""
+    if f"contexts/{context}" in kubeconfig_entries(kubeconfig):
+        api = Client(kubeconfig.read_text(), context)
+        texts = soon(lambda: application.read_texts(api), guarantee, f"the user's context {context} works", 10)
+        require_equal(texts, cluster.state.objects.texts, guarantee, f"the context {context} shows other objects")
+
+
+def secrets_are_encrypted(cluster):
+    plain = base64.b64encode(cluster.state.objects.texts.get("secrets/latest", PRIVATE).encode())
+    for file in (cluster.home.path / "etcd").rglob("*"):
+        if file.name == "db" or file.suffix == ".wal":
+            with contextlib.suppress(FileNotFoundError):
+                require(plain not in file.read_bytes(), DONE, f"a Secret is not encrypted in {file}")
 
 
 def backup(file, cluster):

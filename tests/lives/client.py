@@ -37,15 +37,15 @@ def exchange(connection, method, path, body=None, headers=None):
 
 
 class Client:
-    """The current context of a kubeconfig, given as text."""
+    """A context of a kubeconfig, which is given as text."""
 
-    def __init__(self, kubeconfig):
+    def __init__(self, kubeconfig, context_name=""):
         document = yaml.safe_load(kubeconfig)
 
         def entry(kind, name):
             return next(each[kind] for each in document[f"{kind}s"] if each["name"] == name)
 
-        context = entry("context", document["current-context"])
+        context = entry("context", context_name or document["current-context"])
         cluster = entry("cluster", context["cluster"])
         user = entry("user", context["user"])
         self.server = urlsplit(cluster["server"]).netloc

@@ -24,10 +24,15 @@ def _apiserver(**flags):
     return {"flags": {"apiserver": {name.replace("_", "-"): value for name, value in flags.items()}}}
 
 
-_NOT_IN_PODS = "containerd members apiservers listen encryption audit registry shared hollow dual host-path mounts"
+_NOT_IN_PODS = (
+    "containerd docker members external apiservers listen encryption audit registry shared hollow dual host-path mounts"
+)
+EXTERNAL_ETCD = "http://198.18.7.1:12379"
 FEATURES = {
     "root": Feature("root runs the cluster", chance=0),
-    "rootless": Feature("a plain user runs it", excludes="root subnet joined", chance=0.45, settings="network"),
+    "rootless": Feature(
+        "a plain user runs it", excludes="root subnet joined docker published", chance=0.45, settings="network"
+    ),
     "no-subids": Feature("that user has no subordinate ids", needs="rootless", excludes="containerd", chance=0.1),
     "kubeadm": Feature(
         "the control plane runs in pods",
@@ -43,8 +48,17 @@ FEATURES = {
         settings="kind addon_pods",
     ),
     "containerd": Feature("pods run on containerd", "--runtime containerd", chance=0.12, settings="runtime"),
+    "docker": Feature("pods run on Docker", "--runtime docker", excludes="containerd built joined", chance=0.1),
+    "previous": Feature("the previous release created it, and still runs it", excludes="open-registry", chance=0.15),
     "nodes": Feature("it has two nodes", "--nodes 2", settings="nodes node_names removed_nodes", chance=0.25),
     "members": Feature("its store has three members", "--etcd 3", chance=0.15, settings="etcd"),
+    "external": Feature(
+        "its store is an external etcd",
+        f"--etcd {EXTERNAL_ETCD}",
+        excludes="members",
+        chance=0.06,
+        settings="external_etcd",
+    ),
     "apiservers": Feature("it has two API servers", "--apiservers 2", chance=0.1, settings="apiservers"),
     "hollow": Feature("it has hollow nodes too", "--hollow-nodes 2", chance=0.1, settings="hollow"),
     "listen": Feature(
@@ -59,6 +73,17 @@ FEATURES = {
         excludes="registry dual shared containerd",
         settings="machines joined synced store_address",
     ),
+    "control-plane": Feature("that machine is a control plane", needs="listen joined", chance=0.08),
+    "wireguard": Feature("the machines use WireGuard", needs="listen joined", chance=0.05, settings="wireguard"),
+    "published": Feature(
+        "Services answer at the machine's address",
+        "--publish-services",
+        needs="listen",
+        excludes="registry dual",
+        chance=0.08,
+        settings="publish_services",
+    ),
+    "webhook": Feature("a pod is a webhook that must admit every ConfigMap", chance=0.15),
     "encryption": Feature(
         "Secrets are encrypted at rest",
         file=_apiserver(encryption_provider_config="encryption.yaml"),

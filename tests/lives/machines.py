@@ -15,15 +15,14 @@ from minik8s.checkout import ROOT
 from minik8s.util.linux import netns
 from tests.cluster.machines.lan import Lan
 from tests.disks import ScratchDisk
-from tests.lives.guarantees import DONE, Late
+from tests.lives.guarantees import DONE, Deadline, Late
 from tests.lives.sandbox import cgroup_mounts
-from tests.waiting import stretched
 
 #: In a tmpfs that only this life sees, so every life has the same paths.
 FOLDER = Path("/tmp/life")
 NOBODY = 65534
 _SCRATCH = ("/tmp", "/var/tmp", "/run", "/dev/shm")
-_COMMAND_SECONDS = 300
+_COMMAND_SECONDS = 200
 
 
 def sh(script, prefix=()):
@@ -62,11 +61,11 @@ def build(features, needed):
         f"mkdir -p {point}; mount -t {kind} -o {options} {kind} {point}\n" for point, kind, options in cgroup_mounts()
     )
     lan = Lan("first", "second").__enter__()  # it ends with the sandbox
-    for name in lan.addresses:
+    for prefix in [*map(lan.on, lan.addresses), ()]:
         sh(
             f"umount -Rl /sys; mount -t sysfs sys /sys; mount -t tmpfs -o mode=755 tmpfs /sys/fs/cgroup\n{hierarchies}"
-            "mount --make-rshared /",
-            lan.on(name),
+            + ("mount --make-rshared /" if prefix else ""),
+            prefix,
         )
     netns.enter(f"/run/netns/{lan.namespace('first')}")
     user = NOBODY if "rootless" in features else 0
@@ -122,7 +121,7 @@ class Machine:
             streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
             passed = [halt.descriptor] if halt else []
             process = subprocess.Popen(whole, env=self.environment, start_new_session=True, pass_fds=passed, **streams)
-            has_ended = _wait(process, began, halt)
+            has_ended = _wait(process, halt)
             output.seek(0)
             done = Exit(shown, process.returncode, output.read())
         is_json = done.output.startswith("{") and done.output.endswith("}\n")
@@ -135,9 +134,10 @@ class Machine:
         return done
 
 
-def _wait(process, began, halt):
+def _wait(process, halt):
     """Return whether the process has ended in time."""
-    while time.monotonic() - began < stretched(_COMMAND_SECONDS):
+    deadline = Deadline(_COMMAND_SECONDS)
+    while not deadline.has_passed():
         if process.poll() is not None:
             return True
         if select.select([halt] if halt else [], [], [], 0.02)[0]:

@@ -35,6 +35,7 @@ class State:
     volumes: dict = field(default_factory=dict)
     snapshots: dict = field(default_factory=dict)
     images: set = field(default_factory=set)
+    has_webhook: bool = False
     has_registry: bool = False
     blobs: set = field(default_factory=set)
     #: The API server's range of NodePorts ends here.

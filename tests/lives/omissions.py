@@ -14,32 +14,26 @@ COMMANDS = {
     "It only sends requests, and its own tests run it.": "dashboard scenario+run trace federation+rebalance",
     "It works on clusters of its own, which its own tests create and remove.": "learn operator+check",
     "It needs a terminal until the user ends it. tests/e2e/test_dev.py runs it.": "dev",
-    "The first up after a restore runs its checks, and --fix changes the host and no cluster.": "doctor",
-    "It needs a registry with images. tests/kubelet/images has a model of the pulled layers.": "image+pull",
-    "It needs a corrupt object. tests/e2e/test_recovery.py plants one.": "store+delete",
-    "It changes two clusters. tests/addons/federation has its guarantees under faults.": "federation+join federation+unjoin",
 }
 
 #: Reason -> fields of ``Spec`` and of ``ClusterConfig``.
 SETTINGS = {
     "It is no setting, but holds others or what a newer release stored.": "config unknown",
     "It needs an engine, and minutes for a life. tests/e2e/journey and test_halfway.py run Compose.": "compose",
-    "It needs a program that the user runs. tests/e2e has test_engines.py and test_external_etcd.py.": "endpoint external_etcd",
+    "The feature docker sets it, and tests/e2e/test_engines.py names a containerd of the user's.": "endpoint",
     "It needs upstream's binaries, which a life cannot download.": "upstream",
     "It follows the host's programs. tests/e2e has test_only_nft.py and test_bare_host.py.": "iptables nftables",
     "Pods run only once the user has installed a network. tests/e2e/test_own_cni.py does.": "own_cni pod_subnet",
     "Only the test fixtures set it, for their temporary clusters.": "fault_injection",
     "Only the GitHub action sets it, for a cluster that lasts one job.": "registry_host registry_refuses_deletion",
     "Only a kubeadm patch sets it, and it is stored and applied with flags.": "replaced_flags",
-    "It changes only the routes between machines. tests/e2e/test_wireguard.py and tests/outages run it.": "wireguard publish_services",
 }
 
 #: Reason -> flags of ``up``.
 FLAGS = {
     "The model gives that setting in the cluster file.": "layout listen",
-    "It is a setting that is listed above.": """
-        container-runtime-endpoint etcd-cafile etcd-certfile etcd-keyfile kubernetes-version provider publish-services
-        upstream
+    "It belongs to a setting that is listed above, or to the TLS of an external etcd.": """
+        container-runtime-endpoint etcd-cafile etcd-certfile etcd-keyfile kubernetes-version provider upstream
     """,
     "It is stored and applied with a flag of the model.": """
         hollow-cpu-usage hollow-crash-rate hollow-memory-usage hollow-start-time hollow-taint registry-port

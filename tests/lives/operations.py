@@ -3,24 +3,27 @@
 An operation first makes what it lacks, such as a backup to restore. So any sequence of them is a valid life.
 """
 
+import base64
 import contextlib
 import copy
 import hashlib
-import io
 import json
 import platform
 import random
 import shlex
 import signal
-import tarfile
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from tests.lives import advice, application, checks, faults, features, machines
+from tests.cluster.operations.stopped import flip_a_bit
+from tests.kubelet.images.registry_server import tar_of
+from tests.lives import advice, application, checks, faults, features, machines, surroundings
 from tests.lives.client import CORE, NotYet, Refused
 from tests.lives.guarantees import DONE, PURGED, UNTOUCHED, Late, require, soon
 from tests.lives.model import OUTSIDE, Cluster, State
 
+#: With these features, the store outlives this machine, and so does not go back with it.
+_SHARED_STORE = "external control-plane"
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
@@ -112,8 +115,16 @@ def create(life):
     state = State(features.node_names(life.features), settings, has_registry=life.has("registry"))
     cluster = Cluster("default" if life.has("default-name") else "shop", life.first, state)
     life.switch_to(cluster)
+    with life.using(surroundings.PREVIOUS if life.has("previous") else life.checkout):
+        _create(life, cluster)
+    life.created = cluster
+
+
+def _create(life, cluster):
+    state = cluster.state
+    settings = state.settings
     if life.has("kind"):
-        life.do(f"kind create cluster {_config_flag(life, settings)}", is_done=lambda: _is_usable(life))
+        life.do(f"kind create cluster {_config_flag(life, settings)}", is_done=lambda: _is_usable(life, state.nodes))
     else:
         life.do(f"up {_config_flag(life, settings)} {shlex.join(features.flags(life.features))}")
     _has_started(life)
@@ -128,15 +139,25 @@ def create(life):
     application.deploy(cluster, "app", state.nodes[0], volumes, ["data"], image)
     if life.has("shared"):
         application.deploy(cluster, "peer", state.nodes[1], ["shared"], ["shared"], image)
+    if life.has("ports", "published"):
+        application.expose(cluster)
+    if life.has("webhook"):
+        application.deploy_webhook(cluster, state.nodes[0])
     if life.has("joined"):
         _join(life, life.mk8s)
         application.deploy(cluster, "remote", "second", ["remote"], [], image)
 
 
-def _is_usable(life):
+def _is_usable(life, nodes):
     with contextlib.suppress(NotYet):
-        return checks.ready_nodes(life.cluster) >= set(life.cluster.state.nodes)
+        return checks.ready_nodes(life.cluster) >= set(nodes)
     return False
+
+
+def purge_command(life):
+    name = life.cluster.name
+    is_kinds = life.has("kind") and name == "shop" and len(life.marks) % 2
+    return f"kind delete cluster --name {name}" if is_kinds else f"down --purge --name {name}"
 
 
 @operation("down", weight=2)
@@ -227,15 +248,48 @@ def _check_settings(life):
     require(found == [True, False], DONE, f"the NodePorts should end at {port}; it and the next are accepted: {found}")
 
 
+def _change_the_file(life, change):
+    state = life.cluster.state
+    state.settings = features.merged(state.settings, change)
+    life.do(f"up {_config_flag(life, _current_file(life))}")
+    _check_settings(life)
+
+
 @operation("up", weight=2)
 def configure(life):
     """Change a flag of the API server in the cluster file."""
     state = life.cluster.state
     state.last_node_port += 1
-    change = {"flags": {"apiserver": {"service-node-port-range": f"30000-{state.last_node_port}"}}}
-    state.settings = features.merged(state.settings, change)
-    life.do(f"up {_config_flag(life, _current_file(life))}")
-    _check_settings(life)
+    _change_the_file(life, {"flags": {"apiserver": {"service-node-port-range": f"30000-{state.last_node_port}"}}})
+
+
+@operation("up")
+def switch_proxy(life):
+    mode = life.cluster.state.settings.get("networking", {}).get("kubeProxyMode")
+    _change_the_file(life, {"networking": {"kubeProxyMode": "iptables" if mode == "nftables" else "nftables"}})
+
+
+@operation("up", needs="encryption", weight=2)
+def rotate_key(life):
+    """Put a new key first. The old ones stay, for the snapshots."""
+    keys = json.loads((life.first.home / "encryption.yaml").read_text())
+    key = {
+        "name": life.new_mark(),
+        "secret": base64.b64encode(hashlib.sha256(life.marks[-1].encode()).digest()).decode(),
+    }
+    keys["resources"][0]["providers"][0]["aescbc"]["keys"].insert(0, key)
+    life.write("encryption.yaml", keys)
+    _change_the_file(life, {})
+
+
+@operation(
+    "up", needs="root", excludes="joined published", needs_it_running=False, is_beside_a_client=False, weight=0.7
+)
+def move_subnet(life):
+    stop(life)
+    life.new_mark()
+    life.do(f"up --subnet 10.{130 + len(life.marks)}.0.0/16")
+    _has_started(life)
 
 
 @operation("up", commands_with_faults=0, weight=0.5)
@@ -245,7 +299,7 @@ def misconfigure(life):
     _check_settings(life)
 
 
-@operation("up", excludes="kubeadm kind joined")
+@operation("up", excludes="kubeadm kind joined published")
 def switch_registry(life):
     state = life.cluster.state
     life.do("up --no-registry" if state.has_registry else "up --registry")
@@ -269,7 +323,7 @@ def rotate_ca(life):
 
 @operation("apply")
 def apply(life):
-    key = f"{_choose(life, ['configmaps', 'secrets'])}/{life.new_mark()}"
+    key = f"{_choose(life, ['secrets'] if life.has('webhook') else ['configmaps', 'secrets'])}/{life.new_mark()}"
     life.do(f"apply -f {life.write('object.yaml', application.text_object(key, 'applied'))}")
     life.cluster.state.objects.texts[key] = "applied"
 
@@ -282,6 +336,43 @@ def delete(life):
     life.do(f"delete {key} --ignore-not-found")
     del texts[key]
     life.mk8s("delete pods -l app")
+
+
+@operation("delete", weight=0.7)
+def delete_claim(life):
+    """Delete a claim. Its directory goes, and what its links lead to stays."""
+    cluster = life.cluster
+    name = life.new_mark()
+    application.deploy(cluster, name, cluster.state.nodes[0], [name], [])
+    application.write_everywhere(cluster, life.new_mark())
+    volume = cluster.api.get(f"{CORE}/persistentvolumeclaims/{name}")["spec"]["volumeName"]
+    life.do(f"delete deployment/{name} pvc/{name} --ignore-not-found")
+    del cluster.state.applications[name], cluster.state.volumes[name]
+
+    def is_gone():
+        places = [*cluster.home.path.glob(f"nodes/*/local-volumes/{volume}")]
+        return not places and not cluster.api.find(f"/api/v1/persistentvolumes/{volume}")
+
+    soon(is_gone, DONE, "the claim's volume is deleted")
+
+
+@operation("doctor", weight=0.5)
+def doctor(life):
+    life.do("doctor", is_named=False)
+
+
+@operation("federation join", "federation unjoin", commands_with_faults=2, weight=0.7)
+def federate(life):
+    """Make the other cluster a member for a while. That changes none of the objects that the model knows there."""
+    member = life.clusters[0].name
+
+    def is_member():
+        return member in life.attempt("get clusters --output name").output
+
+    life.do(f"federation join {member}")
+    require(is_member(), DONE, f"{member} is no member")
+    life.do(f"federation unjoin {member}", is_done=lambda: not is_member())
+    require(not is_member(), DONE, f"{member} is still a member")
 
 
 @operation("drain", "uncordon", weight=0.5)
@@ -317,12 +408,12 @@ def _a_snapshot(life):
     return _choose(life, life.cluster.state.snapshots)
 
 
-@operation("snapshot save", "snapshot ls")
+@operation("snapshot save", "snapshot ls", excludes="external")
 def snapshot_save(life):
     _save_snapshot(life, lambda command, name: life.do(command, is_done=lambda: name in _listed_snapshots(life)))
 
 
-@operation("snapshot rm", weight=0.5)
+@operation("snapshot rm", weight=0.5, excludes="external")
 def snapshot_rm(life):
     name = _a_snapshot(life)
     life.do(f"snapshot rm {name}", is_done=lambda: name not in _listed_snapshots(life))
@@ -334,12 +425,12 @@ def _restore_snapshot(life, name):
     life.cluster.state.objects = copy.deepcopy(life.cluster.state.snapshots[name])
 
 
-@restoring("snapshot restore", weight=1.5)
+@restoring("snapshot restore", weight=1.5, excludes="external")
 def snapshot_restore(life):
     _restore_snapshot(life, _a_snapshot(life))
 
 
-@restoring("snapshot restore", commands_with_faults=2)
+@restoring("snapshot restore", commands_with_faults=2, excludes=_SHARED_STORE)
 def snapshot_restore_stopped(life):
     name = _a_snapshot(life)
     stop(life)
@@ -368,12 +459,12 @@ def _save_backup(life, has_fault):
     life.backups.append((file.name, cluster.name, state))
 
 
-@operation("backup save", weight=3)
+@operation("backup save", weight=3, excludes="external")
 def backup_save(life):
     _save_backup(life, has_fault=True)
 
 
-@operation("backup save", needs_it_running=False, is_beside_a_client=False)
+@operation("backup save", needs_it_running=False, is_beside_a_client=False, excludes="external")
 def backup_save_stopped(life):
     stop(life)
     _save_backup(life, has_fault=True)
@@ -390,7 +481,7 @@ def _a_backup(life):
     file = _choose(life, saved)
     state = saved[file].copy()
     state.volumes |= {name: files for name, files in cluster.state.volumes.items() if name in OUTSIDE}
-    if life.has("containerd"):
+    if life.has("containerd", "docker"):
         state.images = set()
     return file, state
 
@@ -402,7 +493,7 @@ def _start_restored(life):
     _join_again(life)
 
 
-@restoring("backup restore", needs_it_running=False, commands_with_faults=2, weight=2)
+@restoring("backup restore", needs_it_running=False, commands_with_faults=2, weight=2, excludes=_SHARED_STORE)
 def backup_replace(life):
     file, state = _a_backup(life)
     life.do(f"backup restore {file} --replace")
@@ -410,11 +501,11 @@ def backup_replace(life):
     _start_restored(life)
 
 
-@restoring("down", "backup restore", needs_it_running=False, commands_with_faults=3, weight=2)
+@restoring("down", "backup restore", needs_it_running=False, commands_with_faults=3, weight=2, excludes=_SHARED_STORE)
 def purge_and_restore(life):
     file, state = _a_backup(life)
     cluster = life.cluster
-    life.do(f"down --purge --name {cluster.name}", is_named=False)
+    life.do(purge_command(life), is_named=False)
     _has_stopped(life)
     if life.has("linked") and cluster.home.path.exists():  # the user's link is kept
         life.shell(f"find {shlex.quote(str(cluster.home.path))} -depth '(' -type l -o -type d ')' -delete")
@@ -449,13 +540,14 @@ def _start_copy(life, original):
     if life.has("host-path", "joined", "ports", "audit", "listen", "kind") or life.step.number % 3 == 0:
         life.mk8s(f"down --purge --name {trial.name}", is_named=False)
         life.clusters.remove(trial)
+        trial.is_running = False
         life.check()
         life.switch_to(original)
     elif life.step.number % 3 == 1:
         life.switch_to(original)
 
 
-@restoring("backup restore", needs_it_running=False, commands_with_faults=2, weight=2)
+@restoring("backup restore", needs_it_running=False, commands_with_faults=2, weight=2, excludes=_SHARED_STORE)
 def backup_copy(life):
     original = life.cluster
     file, state = _a_backup(life)
@@ -464,7 +556,7 @@ def backup_copy(life):
     _start_copy(life, original)
 
 
-@restoring("up", needs_it_running=False, excludes="no-subids")
+@restoring("up", needs_it_running=False, excludes=f"no-subids {_SHARED_STORE}")
 def folder_copy(life):
     original = life.cluster
     stop(life)
@@ -489,13 +581,13 @@ def folder_move(life):
 # -- the store --
 
 
-@operation("store compact", "store check")
+@operation("store compact", "store check", excludes="external")
 def store_compact(life):
     life.do("store compact")
     life.mk8s("store check")
 
 
-@restoring("store repair", "store check", needs_it_running=False, excludes="kubeadm kind joined")
+@restoring("store repair", "store check", needs_it_running=False, excludes="kubeadm kind joined external")
 def store_repair(life):
     """Lose a member's log, and do what ``store check`` says."""
     stop(life)
@@ -508,9 +600,32 @@ def store_repair(life):
     _has_started(life)
 
 
-@operation("store reset", commands_with_faults=0, weight=0.3)
+@restoring("store delete", needs_it_running=False, excludes="kubeadm kind members external control-plane", weight=0.7)
+def store_delete(life):
+    """Damage one object on the disk, and delete it."""
+    start(life)
+    text = f"doomed {life.new_mark()}"
+    soon(lambda: life.cluster.api.apply(application.text_object("configmaps/doomed", text)), DONE, "a write")
+    stop(life)
+    life.result.commands.append("# a quote of the ConfigMap doomed is overwritten in etcd/etcd-0/member/snap/db")
+    flip_a_bit(life.cluster.home.etcd("etcd-0") / "member/snap/db", f'"{text}"'.encode())
+    command = "store delete /registry/configmaps/default/doomed"
+    require(command in life.refused("store check", "an object is corrupt").output, DONE, "store check names no key")
+    life.do(command, is_done=lambda: not life.attempt("store check").code)
+    life.mk8s("up")
+    _has_started(life)
+
+
+@operation("store reset", "store repair", is_beside_a_client=False, excludes="external", weight=0.7)
 def store_reset(life):
+    """Go on without the second control plane, and bring it back. While there is a quorum, that is refused."""
     life.refused("store reset", "the store has its quorum")
+    if life.has("control-plane") and not life.has("members"):
+        name = f"--name {life.cluster.name}"
+        life.mk8s(f"down {name}", life.second, is_named=False)
+        life.do("store reset", is_done=lambda: _is_usable(life, life.cluster.state.nodes[:1]))
+        for command in ("store repair", "up"):
+            life.mk8s(f"{command} {name}", life.second, is_named=False)
 
 
 # -- nodes and machines --
@@ -563,7 +678,8 @@ def node_cp(life):
 
 
 def _join(life, run):
-    command = life.mk8s("token create --print-join-command").output.rpartition("mk8s join")[2].splitlines()[0]
+    flags = "".join(f" --{name}" for name in ("control-plane", "wireguard") if life.has(name))
+    command = life.mk8s(f"token create --print-join-command{flags}").output.rpartition("mk8s join")[2].splitlines()[0]
     run(f"join {command} --node-name second --name {life.cluster.name}", life.second, is_named=False)
     life.cluster.is_joined = True
     if "second" not in life.cluster.state.nodes:
@@ -584,6 +700,22 @@ def join(life):
 def restart_machine(life):
     for command in ("down", "up"):
         life.do(f"{command} --name {life.cluster.name}", life.second, is_named=False)
+
+
+@operation("down", "up", needs="joined", weight=3)
+def leave(life):
+    """Leave the cluster on the second machine, and come back with the commands that this prints."""
+    second = life.second
+    name = life.cluster.name
+    earlier = set(second.clusters.glob(f".replaced/*/{name}"))
+    life.do(
+        f"down --leave --name {name}", second, is_named=False, is_done=lambda: not (second.clusters / name).exists()
+    )
+    (aside,) = set(second.clusters.glob(f".replaced/*/{name}")) - earlier
+    soon(lambda: "second" not in _node_names(life), DONE, "the node has left")
+    life.shell(f"mv -T {aside} {second.clusters / name}", second)
+    for command in ["store repair"] * (life.has("control-plane") and not life.has("external")) + ["up"]:
+        life.mk8s(f"{command} --name {name}", second, is_named=False)
 
 
 @operation("token create", "token list", "token delete", needs="root listen", excludes="dual registry", weight=2)
@@ -607,14 +739,16 @@ def _check_images(life):
     listing = life.mk8s("image ls").output
     found = {mark for mark in life.marks if f"{mark}:1" in listing}
     expected = life.cluster.state.images
-    require(found == expected, DONE, f"the images are {sorted(found)}, expected {sorted(expected)}")
-    return found
+    is_right = found >= expected if life.has("docker") else found == expected  # all clusters share the engine's
+    require(is_right, DONE, f"the images are {sorted(found)}, expected {sorted(expected)}")
 
 
 def check_what_is_listed(life):
     """Check what only a command can show, which costs too much for every step."""
     state = life.cluster.state
     _check_settings(life)
+    if life.has("encryption"):
+        checks.secrets_are_encrypted(life.cluster)
     if state.images:
         _check_images(life)
     if any(step.operation.startswith("snapshot") for step in life.life.steps):
@@ -632,7 +766,7 @@ def image_build(life):
 
 def _load_image(life, run):
     mark = life.new_mark()
-    layer = _tar({"note": mark.encode()})
+    layer = tar_of(("note", mark.encode()))
     rootfs = {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]}
     config = {"os": "linux", "architecture": _ARCHITECTURES[platform.machine()], "config": {}, "rootfs": rootfs}
     manifest = [{"Config": "config.json", "RepoTags": [f"{mark}:1"], "Layers": ["layer.tar"]}]
@@ -642,7 +776,7 @@ def _load_image(life, run):
         "manifest.json": json.dumps(manifest).encode(),
     }
     file = life.first.home / f"{mark}.tar"
-    file.write_bytes(_tar(files))
+    file.write_bytes(tar_of(*files.items()))
     life.keep(file)
     run(
         f"{'kind load image-archive' if life.has('kind') and life.cluster.name == 'shop' else 'image load'} {file.name}"
@@ -650,14 +784,12 @@ def _load_image(life, run):
     life.cluster.state.images.add(mark)
 
 
-def _tar(files):
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w") as archive:
-        for name, content in files.items():
-            member = tarfile.TarInfo(name)
-            member.size = len(content)
-            archive.addfile(member, io.BytesIO(content))
-    return buffer.getvalue()
+@operation("image pull", excludes="containerd docker", weight=0.7)
+def image_pull(life):
+    mark = life.new_mark()
+    life.do(f"image pull {surroundings.Registry().add(mark)}")
+    life.cluster.state.images.add(mark)
+    _check_images(life)
 
 
 @operation("image load")

@@ -11,7 +11,7 @@ import traceback
 from pathlib import Path
 
 from minik8s.cli.registry import find
-from tests.lives import advice, application, checks, faults, features, machines, operations
+from tests.lives import advice, application, checks, faults, features, machines, operations, surroundings
 from tests.lives.guarantees import (
     ADVICE,
     DONE,
@@ -31,7 +31,7 @@ from tests.lives.scripts import Life, Step
 from tests.production import recording_server
 
 #: The commands that take ``--cluster-name`` instead of ``--name``.
-_THROUGH_THE_API = ("apply", "create configmap", "delete", "drain", "uncordon", "trace on", "trace off", "exec")
+_THROUGH_THE_API = ("apply", "create configmap", "delete", "drain", "uncordon", "get")
 _THROUGH_THE_API += ("federation join", "federation unjoin")
 
 
@@ -50,6 +50,8 @@ class Player:
         self.disk, self.first, self.second = machines.build(life.features, {folder, checkout})
         self.clusters = []
         self.cluster = None
+        #: The cluster of the step ``create``, once it has its applications.
+        self.created = None
         #: Each backup's file, with the state that it holds.
         self.backups = []
         #: The commands that delete what was set aside, each with its machine.
@@ -87,6 +89,13 @@ class Player:
         if cluster not in self.clusters:
             self.clusters.append(cluster)
         self.cluster = cluster
+
+    @contextlib.contextmanager
+    def using(self, checkout):
+        """Run the block's commands with the ``mk8s`` of another checkout."""
+        usual, self.checkout = self.checkout, checkout
+        yield
+        self.checkout = usual
 
     def shell(self, script, machine=None):
         done = self._run(machine, ["sh", "-ec", script], script)
@@ -151,6 +160,7 @@ class Player:
         """Compare everything with the model."""
         if self.cluster.is_running:
             checks.contents(self.cluster, self.marks, guarantee)
+            self._check_ways_in(self.cluster, guarantee)
         self._check_bystanders()
 
     # -- commands --
@@ -229,12 +239,25 @@ class Player:
         self.attempt(f"create configmap stray-{len(self.result.commands)} --request-timeout=2s")
         self._check_bystanders()
 
+    def _check_ways_in(self, cluster, guarantee):
+        """Check the ports and the context of the cluster that the life created. A copy gets others."""
+        if cluster is not self.created:
+            return
+        if self.has("ports"):
+            checks.answers_at(cluster, "127.0.0.1", 8080, guarantee)
+        if self.has("published"):
+            checks.answers_at(cluster, self.first.address, 30080, guarantee)
+        if self.has("merged", "kind"):
+            context = f"{'kind' if self.has('kind') else 'mk8s'}-{cluster.name}"
+            checks.context_works(self._kubeconfig, context, cluster, guarantee)
+
     def _check_bystanders(self):
         for cluster in self.clusters:
             if cluster is self.cluster:
                 continue
             if cluster.is_running:
                 checks.contents(cluster, self.marks, UNTOUCHED)
+                self._check_ways_in(cluster, UNTOUCHED)
             before = self._fingerprints[cluster.name]
             self._fingerprints[cluster.name] = now = checks.fingerprint(cluster)
             if self.step.fault == faults.FULL_DISK:  # its store may stop too
@@ -292,6 +315,10 @@ class Player:
         self.first.write("site/ledger/none", "")
         for name, content in features.FILES.items():
             self.write(name, content)
+        if self.has("docker"):
+            surroundings.start_docker(self.first)
+        if self.has("external"):
+            surroundings.start_etcd(self.first)
 
     def _start_neighbour(self):
         """Start the second cluster. It comes first, so it has the default name and ports that a slip would reach."""
@@ -334,7 +361,7 @@ class Player:
                 self.mk8s(f"down --purge --name {folder.name}", self.second, is_named=False)
         while self.clusters:
             self.clusters.remove(self.cluster)
-            self.mk8s(f"down --purge --name {self.cluster.name}", is_named=False)
+            self.mk8s(operations.purge_command(self), is_named=False)
             self._check_bystanders()
             if self.clusters:
                 self.switch_to(self.clusters[-1])
