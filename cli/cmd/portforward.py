@@ -169,17 +169,19 @@ async def _listen(
             writer.close()
 
     servers = []
+    failures = []
     for address in addresses:
         try:
             server = await asyncio.start_server(connected, address, local)
         except OSError as error:
-            if len(addresses) == 1:
-                print(f"Unable to listen on port {local}: {error}", file=sys.stderr)
+            failures.append(str(error.strerror or error))
             continue
         local = server.sockets[0].getsockname()[1]
         host = f"[{address}]" if ":" in address else address
         print(f"Forwarding from {host}:{local} -> {remote}", flush=True)
         servers.append(server)
+    if not servers:
+        print(f"Unable to listen on port {local}: {'; '.join(failures)}", file=sys.stderr)
     return servers
 
 

@@ -84,8 +84,10 @@ def _shim_of(sandbox_pid: int) -> int:
     """Return the pid of the engine's process that started a sandbox; 0 for 0."""
     try:
         return containerized.parent_of(sandbox_pid) if sandbox_pid else 0
-    except OSError as error:
+    except (FileNotFoundError, ProcessLookupError) as error:
         raise RuntimeServiceError("the pod's sandbox has no process on this machine") from error
+    except OSError as error:
+        raise RuntimeServiceError(f"cannot examine the pod's sandbox: {error.filename}: {error.strerror}") from error
 
 
 def _is_hidden(mount: Mount, shim_pid: int) -> bool:

@@ -86,7 +86,7 @@ def _stat(directory: Path) -> list[bytes]:
     """Return the state and the parent of a process or a thread."""
     try:
         return (directory / "stat").read_bytes().rpartition(b")")[2].split()[:2]
-    except OSError:
+    except FileNotFoundError, ProcessLookupError:
         return [b"X", b"0"]
 
 
@@ -97,7 +97,7 @@ def _parent(pid: int) -> int:
 def _is_halted(pid: int) -> bool:
     try:
         threads = list(Path(f"/proc/{pid}/task").iterdir())
-    except OSError:
+    except FileNotFoundError, ProcessLookupError:
         return True
     return all(_stat(thread)[0] in _HALTED_STATES for thread in threads)
 

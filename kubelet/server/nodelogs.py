@@ -27,6 +27,8 @@ def handler(folder: Path) -> Callable[[Request], Awaitable[Response]]:
         path = request.path_params["path"]
         try:
             descriptor = paths.beneath(str(folder), path)
+        except PermissionError:
+            return PlainTextResponse("403 Forbidden\n", status_code=403)
         except OSError, ValueError:  # ValueError: a NUL byte in the name
             return PlainTextResponse("404 page not found\n", status_code=404)
         try:
@@ -39,6 +41,8 @@ def handler(folder: Path) -> Callable[[Request], Awaitable[Response]]:
             if not stat.S_ISREG(mode):
                 return PlainTextResponse("404 page not found\n", status_code=404)
             return StreamingResponse(_content(os.open(opened, os.O_RDONLY | os.O_CLOEXEC)), media_type="text/plain")
+        except PermissionError:
+            return PlainTextResponse("403 Forbidden\n", status_code=403)
         finally:
             os.close(descriptor)
 

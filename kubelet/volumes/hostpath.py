@@ -94,8 +94,10 @@ def prepare(path: Path, kind: str) -> None:
             raise VolumeError(f"hostPath type check failed: {path} cannot be created: {error.strerror}") from None
     try:
         mode = path.stat().st_mode
-    except OSError:
+    except FileNotFoundError, NotADirectoryError:
         raise VolumeError(f"hostPath type check failed: {path} is not a {_NAMES.get(kind, kind)}") from None
+    except OSError as error:
+        raise VolumeError(f"hostPath type check failed: {path} cannot be examined: {error.strerror}") from None
     if not _CHECKS[kind](mode):
         raise VolumeError(f"hostPath type check failed: {path} is not a {_NAMES.get(kind, kind)}")
 

@@ -55,7 +55,8 @@ class Endpoint:
             async with asyncio.timeout(timeout):
                 return await self._request(self._connection)
         except (HttpError, OSError) as error:
-            failure = str(error) if self._connection else REFUSED
+            has_reached_server = self._connection or isinstance(error.__context__, ssl.SSLCertVerificationError)
+            failure = str(error) if has_reached_server else REFUSED
             self.close()
             has_timed_out = isinstance(error, TimeoutError) or isinstance(error.__context__, TimeoutError)
             return Health(0, NO_ANSWER if has_timed_out else failure)

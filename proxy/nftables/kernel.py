@@ -31,7 +31,7 @@ class Kernel:
         except PermissionError:
             return "nftables needs the capability NET_ADMIN"
         except OSError as error:
-            return f"the kernel has no nf_tables ({error.strerror})"
+            return f"nf_tables cannot be used ({error.strerror})"
         return None
 
     async def call[T](self, request: Callable[[Ruleset], T]) -> T:

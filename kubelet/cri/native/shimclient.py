@@ -1,6 +1,7 @@
 """The kubelet's client for one container's monitor (shim): request/response calls and asynchronous events."""
 
 import asyncio
+import errno
 import os
 import socket
 from collections.abc import Callable
@@ -114,7 +115,9 @@ class ShimConnection:
         except TimeoutError:
             raise RuntimeServiceError(f"the container's shim did not answer {op!r} in time") from None
         except OSError as error:
-            raise ShimGone("the container has ended") from error
+            if isinstance(error, ConnectionError) or error.errno in (errno.EBADF, errno.ENOTCONN):
+                raise ShimGone("the container has ended") from error
+            raise RuntimeServiceError(f"cannot send {op!r} to the container's shim: {error.strerror}") from error
         finally:
             self._pending.pop(request_id, None)
         if "error" in message:

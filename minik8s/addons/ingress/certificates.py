@@ -45,9 +45,11 @@ def context(certificate: bytes, key: bytes) -> ssl.SSLContext:
             tls.load_cert_chain(path, password=_refuse_encrypted)
     except BadSecret:
         raise
-    except (ssl.SSLError, OSError, ValueError) as error:
+    except (ssl.SSLError, ValueError) as error:
         reason = getattr(error, "reason", None) or "unreadable"
         raise BadSecret(f"tls.crt and tls.key are not a valid certificate and key pair ({reason})") from None
+    except OSError as error:
+        raise BadSecret(f"tls.crt and tls.key could not be loaded: {error.strerror}") from None
     return tls
 
 

@@ -88,8 +88,10 @@ def supervised(home: Home, name: str, debug_port: int) -> Iterator[Foreground]:
             connection.sendall(orjson.dumps({"do": "foreground", "name": name, "debug_port": debug_port}) + b"\n")
             with connection.makefile("rb") as lines:
                 reply = orjson.loads(lines.readline())
-        except OSError, ValueError:
+        except FileNotFoundError, ConnectionError, ValueError:
             raise ClusterError(f"the supervisor does not answer; run: mk8s up --name {home.name}") from None
+        except OSError as error:
+            raise ClusterError(f"cannot connect to the supervisor in {home.run}: {error.strerror or error}") from None
         if "command" not in reply:
             raise ClusterError(reply.get("refusal", f"the supervisor is too old; run: mk8s upgrade --name {home.name}"))
         try:

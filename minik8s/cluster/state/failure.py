@@ -42,8 +42,10 @@ def log_tail(home: Home, process: str, lines: int = 8) -> str:
     """Return the last lines of a process's log, indented and without the stack frames of tracebacks."""
     try:
         text = home.log(process).read_text(errors="replace")
-    except OSError:
+    except FileNotFoundError:
         text = ""
+    except OSError as error:
+        text = f"({home.log(process)} cannot be read: {error.strerror})"
     messages = [line for line in text.splitlines() if line and not line.startswith(_TRACEBACK_PREFIXES)]
     distinct = list(dict.fromkeys(reversed(messages[-lines:])))[::-1]  # the last line stays last
     return "\n".join(f"  {line}" for line in distinct or ["(nothing)"])

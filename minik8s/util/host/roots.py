@@ -47,11 +47,18 @@ def had_cluster() -> bool:
     if invoker := _sudo_user():
         folders.append(invoker[0])
     for folder in folders:
+        if is_closed(folder):
+            return True
         with contextlib.suppress(OSError):
             # stored by <= 0.4.0: no record, but the lock file of a cluster outlives its purge.
             if any(name == _RECORD or (name.startswith(".") and name.endswith(".lock")) for name in os.listdir(folder)):
                 return True
     return False
+
+
+def is_closed(folder: str) -> bool:
+    """Return whether a directory exists and we may not list it, as after ``sudo -E mk8s up``."""
+    return os.path.isdir(folder) and not os.access(folder, os.R_OK | os.X_OK)
 
 
 def known() -> list[str]:

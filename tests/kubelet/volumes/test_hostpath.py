@@ -50,3 +50,9 @@ def test_node_path_maps_to_the_machine_path_through_node_mounts(name: str, found
     assert paths.find("//data/a") == Path("/home/me/data/a")
     assert str(paths.find(name)) == found
     assert paths.readonly(name) is (name == "/data/in/a")
+
+
+def test_a_path_that_cannot_be_examined_is_not_said_to_have_another_type(tmp_path):
+    (tmp_path / "loop").symlink_to("loop")
+    with pytest.raises(VolumeError, match="cannot be examined: Too many levels of symbolic links"):
+        prepare(tmp_path / "loop", "Directory")

@@ -73,8 +73,8 @@ def packet_filter_error() -> str:
     try:
         with Nftables() as netlink:
             netlink.chains()
-    except OSError:
-        return "" if has_iptables() else f"{xtables.error()}, and the kernel has no nf_tables"
+    except OSError as error:
+        return "" if has_iptables() else f"{xtables.error()}, and nf_tables cannot be used ({error.strerror})"
     return ""
 
 
