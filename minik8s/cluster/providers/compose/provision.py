@@ -151,7 +151,8 @@ def choose_ports(options: UpOptions, home: Home, spec: Spec) -> None:
         taken |= {port for _, port in _PORTS.values()}
     if options.api_port:
         if not ports.claim(options.api_port):
-            raise ClusterError(f"--api-port {options.api_port} is in use by {ports.holder(options.api_port)}")
+            cause, remedy = ports.why_unclaimed(options.api_port)
+            raise ClusterError(f"--api-port {options.api_port} {cause}: {remedy}, or choose another")
         spec.ports["apiserver-0"] = options.api_port
         taken.discard(options.api_port)
     for endpoint, (variable, preferred) in _PORTS.items():
@@ -176,9 +177,8 @@ def _set_up_registry(options: UpOptions, spec: Spec, taken: set[int]) -> None:
         return
     port = options.registry_port or spec.ports.get(REGISTRY) or ports.choose(REGISTRY_PORT, taken)
     if not ports.claim(port):
-        raise ClusterError(
-            f"the registry's port {port} is in use by {ports.holder(port)}: free it, or use --registry-port"
-        )
+        cause, remedy = ports.why_unclaimed(port)
+        raise ClusterError(f"the registry's port {port} {cause}: {remedy}, or use --registry-port")
     spec.ports[REGISTRY] = port
     variables |= {"COMPOSE_PROFILES": REGISTRY, "MK8S_REGISTRY_PORT": str(port)}
     if image := os.environ.get("MK8S_REGISTRY_IMAGE"):

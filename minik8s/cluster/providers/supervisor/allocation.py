@@ -230,18 +230,18 @@ def _allocate_port(
     if (is_in_image_names or port not in taken) and ports.claim(port):
         spec.ports[endpoint] = port
         return
-    holder = "another cluster" if ports.is_free(port) else ports.holder(port)
+    cause, remedy = ports.why_unclaimed(port)
     if is_in_image_names:
-        raise ClusterError(f"the registry's port {port} is in use by {holder}: free it, or use --registry-port")
+        raise ClusterError(f"the registry's port {port} {cause}: {remedy}, or use --registry-port")
     if requested:
         raise ClusterError(
-            f"port {requested} is in use by {holder}: choose another with --api-port, or none to have one chosen"
+            f"port {port} {cause}: {remedy}, or choose another with --api-port, or none to have one chosen"
         )
     if stored and (peers := _peers_that_store_port(spec, endpoint, running)):
-        raise ClusterError(f"port {stored} is in use by {holder}, and {peers} know {process} by it: free it first")
+        raise ClusterError(f"port {port} {cause}, and {peers} know {process} by it: {remedy}")
     spec.ports[endpoint] = ports.choose(port + 1, taken)
     if endpoint.startswith(("apiserver", REGISTRY)) or stored:
-        progress.note(f"port {port} is in use by {holder}: {endpoint} gets {spec.ports[endpoint]}")
+        progress.note(f"port {port} {cause}: {endpoint} gets {spec.ports[endpoint]}")
 
 
 def _peers_that_store_port(spec: Spec, endpoint: str, running: set[str]) -> str:
