@@ -177,5 +177,7 @@ def _as_owner(node: str, provider: Provider, shell: str) -> str:
         return ""
     if pidfile.running(provider.home, f"kubelet-{node}") or pidfile.running(provider.home, f"proxy-{node}"):
         return shell
-    has_subordinate_ids = rootless.subordinate_ids(os.getuid())
-    return f"unshare --map-root-user {'--map-auto ' if has_subordinate_ids else ''}"
+    if not (ranges := rootless.subordinate_ids(os.getuid())):
+        return "unshare --map-root-user "
+    users, groups = (f"{first},1,{count}" for first, count in ranges)  # --map-auto knows no directory service
+    return f"unshare --map-root-user --map-users={users} --map-groups={groups} "
