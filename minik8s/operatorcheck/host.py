@@ -36,10 +36,10 @@ class PortTaken(CheckError):
     """A webhook's URL names a port that is free in the operator's network, but not on this machine."""
 
     def __init__(self, port: int, error: OSError) -> None:
-        super().__init__(
-            f"a webhook's URL needs port {port} of this machine: {socketerror.reason(error)}. "
-            "Copies of the operator cannot share it: call the webhook through a Service, or pass --host-network"
-        )
+        remedy = "Copies of the operator cannot share it: call the webhook through a Service, or pass --host-network"
+        if isinstance(error, PermissionError):
+            remedy = "Give the URL a port from 1024 up, or call the webhook through a Service"
+        super().__init__(f"a webhook's URL needs port {port} of this machine: {socketerror.reason(error)}. {remedy}")
         self.port = port
 
 

@@ -6,6 +6,7 @@ root's.
 """
 
 import enum
+import errno
 import hashlib
 import os
 import stat
@@ -110,7 +111,9 @@ def _restore_owner(path: str, info: os.stat_result) -> None:
         try:
             os.chown(path, int(uid), int(gid))
         except (OSError, OverflowError) as error:
-            raise OSError(f"{path} cannot be given to {uid}:{gid} ({error}): run this image as root") from None
+            is_unmapped = isinstance(error, OverflowError) or error.errno in (errno.EINVAL, errno.EPERM)
+            remedy = ": run this image as root" if is_unmapped else ""
+            raise OSError(f"{path} cannot be given to {uid}:{gid} ({error}){remedy}") from None
         if capability:
             with suppress(OSError):  # as when unpacking
                 os.setxattr(path, "security.capability", bytes.fromhex(capability))
