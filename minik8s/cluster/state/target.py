@@ -71,10 +71,10 @@ def _locate(name: str, kubeconfig: str, *, has_server_flag: bool) -> Target:
         if target:
             return target
         if name:
-            raise ClusterError(f"there is no cluster {name} in {roots.current()}; 'mk8s up --name {name}' starts it")
+            raise ClusterError(_absence(name))
         if not roots.had_cluster():
             return Target()
-        problem = f"there is no local cluster in {roots.current()}; 'mk8s up' starts a cluster. Or, {_OTHER_CLUSTER}"
+        problem = f"{_absence('')}. Or, {_OTHER_CLUSTER}"
 
     user_file = os.path.expanduser(_USER_KUBECONFIG)
     if has_server_flag:
@@ -82,6 +82,16 @@ def _locate(name: str, kubeconfig: str, *, has_server_flag: bool) -> Target:
     if home := _merged_home(user_file):
         return Target(home, user_file)
     raise ClusterError(problem)
+
+
+def _absence(name: str) -> str:
+    """Say why no cluster of this name, or none at all, was found."""
+    folder = roots.current()
+    if roots.is_closed(folder):
+        return f"you may not read {folder}: run this as its owner, or set MK8S_HOME to a directory of yours"
+    if name:
+        return f"there is no cluster {name} in {folder}; 'mk8s up --name {name}' starts it"
+    return f"there is no local cluster in {folder}; 'mk8s up' starts a cluster"
 
 
 def _local(name: str) -> Target | None:

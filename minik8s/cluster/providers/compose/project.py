@@ -89,11 +89,8 @@ class Project:
             api = docker.APIClient(base_url=self.endpoint, version=self._api_version, timeout=_ENGINE_TIMEOUT)
             self._api_version = api.api_version  # to report it, the engine runs several programs
             api.ping()
-        except docker.errors.DockerException, OSError:
-            path = self.endpoint.removeprefix("unix://")
-            is_forbidden = os.path.exists(path) and not os.access(path, os.W_OK)
-            reason = "refuses this user" if is_forbidden else "does not answer: start it"
-            raise ClusterError(f"the Docker engine at {self.endpoint} {reason}") from None
+        except (docker.errors.DockerException, OSError) as error:
+            raise ClusterError(f"the Docker engine at {self.endpoint} {_why_unreachable(error)}") from None
         try:
             with api:
                 yield api
@@ -233,3 +230,16 @@ class Project:
         environment = os.environ | variables | {"DOCKER_HOST": self.endpoint}
         environment.pop("DOCKER_CONTEXT", None)
         return contextlib.closing(Command(words, self.directory, environment, quiet=quiet))
+
+
+def _why_unreachable(error: BaseException) -> str:
+    """Explain the first failure behind the errors in which Docker's client has wrapped it."""
+    while not isinstance(error, OSError) or error.errno is None:
+        if (earlier := error.__cause__ or error.__context__) is None:
+            break
+        error = earlier
+    if isinstance(error, PermissionError):
+        return "refuses this user"
+    if isinstance(error, FileNotFoundError | ConnectionRefusedError):
+        return "does not answer: start it"
+    return f"does not answer as it should ({error}): restart it, or set DOCKER_HOST to another"
