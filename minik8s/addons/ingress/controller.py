@@ -274,7 +274,7 @@ class IngressController:
         return bool((ingress_class.get("spec") or {}).get("controller") == self._controller)
 
     def _read(self, ingress: Object) -> Served:
-        """Parse the annotations of an Ingress of ours, with what its class's controller would read from its Services."""
+        """Parse the annotations of an Ingress of ours, with what its class would read from its Services."""
         stand_in = class_of(ingress) if self.classes.get(class_of(ingress)) is None else ""
         parsed = settings.read(ingress, stand_in=stand_in)
         if _reads_services(ingress):

@@ -359,7 +359,7 @@ class ClientProtocol(asyncio.Protocol):
                 self._advance()
 
     def refuse(self, refusal: DirectResponse, changes: tuple[HeaderChanges, ...], *, close: bool, body: bool) -> None:
-        """Write a response of the proxy's own, with ``changes`` to its headers. ``body`` is False for a HEAD request."""
+        """Write the proxy's own response, with header ``changes``. ``body`` is False for a HEAD request."""
         status, text, location, headers = refusal
         change = partial(changed_response, changes=changes, status=status, proxied=False)
         self.write(heads.plain(status, text, location=location, close=close, body=body, headers=headers, change=change))

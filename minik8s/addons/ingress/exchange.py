@@ -69,7 +69,7 @@ class ClientConnection(Protocol):
         """Withdraw one reason to pause reading."""
 
     def refuse(self, refusal: DirectResponse, changes: tuple[HeaderChanges, ...], *, close: bool, body: bool) -> None:
-        """Write a response of the proxy's own, with ``changes`` to its headers. ``body`` is False for a HEAD request."""
+        """Write the proxy's own response, with header ``changes``. ``body`` is False for a HEAD request."""
 
     def finish_exchange(self) -> None:
         """Finish the current exchange, whose response has been written."""
