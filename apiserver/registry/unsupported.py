@@ -46,7 +46,6 @@ _LOCAL_PROVISIONER = "minik8s.io/local"
 
 TABLE = (
     # Pods and pod templates
-    Row(_CONTEXTS, "seLinuxOptions", _NO_SELINUX, lambda options, _: any(options.values())),
     Row("PodSecurityContext", "seLinuxChangePolicy", _NO_SELINUX),
     Row(_CONTEXTS, "windowsOptions", "there are no Windows nodes", lambda options, _: any(options.values())),
     Row("PodOS", "name", "there are no Windows nodes, so the pod is rejected", lambda name, _: name == "windows"),

@@ -12,7 +12,7 @@ from tests.apiserver.registry.made import changed, create
 
 LABELS = {"app": "a"}
 CONTAINER = {"name": "c", "image": "i:1"}
-SELINUX = {"seLinuxOptions": {"level": "s0"}}
+WINDOWS = {"windowsOptions": {"runAsUserName": "me"}}
 TEMPLATE = {"metadata": {"labels": LABELS}, "spec": {"containers": [CONTAINER]}}
 JOB = {"template": {"spec": {"containers": [CONTAINER], "restartPolicy": "Never"}}}
 APPS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet")
@@ -55,14 +55,14 @@ def warned(obj):
 )  # fmt: skip
 def test_every_pod_template_is_checked_and_defaults_never_warn(obj, pod_spec):
     assert warned(obj) == []
-    with_label = changed(obj, f"{pod_spec.replace('.', '/')}/containers/0/securityContext", SELINUX)
-    assert warned(with_label) == [f"{pod_spec}.containers[0].securityContext.seLinuxOptions"]
+    for_windows = changed(obj, f"{pod_spec.replace('.', '/')}/containers/0/securityContext", WINDOWS)
+    assert warned(for_windows) == [f"{pod_spec}.containers[0].securityContext.windowsOptions"]
 
 
 @pytest.mark.parametrize(
     ("obj", "path", "value", "warns"),
     [
-        (POD, "spec/securityContext/seLinuxOptions", {}, False),
+        (POD, "spec/securityContext/seLinuxOptions", {"level": "s0"}, False),
         (POD, "spec/securityContext/windowsOptions", {"hostProcess": False}, False),
         (POD, "spec/securityContext/windowsOptions", {"runAsUserName": "me"}, True),
         (POD, "spec/securityContext/appArmorProfile", {"type": "Unconfined"}, False),
@@ -97,13 +97,13 @@ async def test_every_kind_of_write_warns(api, namespace):
     collection = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     one, merge = f"{collection}/a", "merge-patch+json"
     plain = make("apps/v1", "Deployment", spec=WORKLOAD) | {"metadata": {"name": "a"}}
-    labelled = changed(plain, "spec/template/spec/securityContext", SELINUX)
-    wanted = ["spec.template.spec.securityContext.seLinuxOptions"]
-    assert await write("POST", f"{collection}?dryRun=All", labelled) == wanted
+    for_windows = changed(plain, "spec/template/spec/securityContext", WINDOWS)
+    wanted = ["spec.template.spec.securityContext.windowsOptions"]
+    assert await write("POST", f"{collection}?dryRun=All", for_windows) == wanted
     assert await write("POST", collection, plain) == []
-    assert await write("PATCH", one, labelled, merge) == wanted
-    assert await write("PUT", one, labelled) == wanted
-    assert await write("PATCH", f"{one}?fieldManager=test", labelled, "apply-patch+yaml") == wanted
+    assert await write("PATCH", one, for_windows, merge) == wanted
+    assert await write("PUT", one, for_windows) == wanted
+    assert await write("PATCH", f"{one}?fieldManager=test", for_windows, "apply-patch+yaml") == wanted
     assert await write("PATCH", one, {"metadata": {"labels": LABELS}}, merge) == []
     assert await write("PATCH", f"{one}/scale", {"spec": {"replicas": 2}}, merge) == []
     assert await write("PATCH", f"{one}/status", {"status": {"replicas": 2}}, merge) == []
@@ -111,7 +111,7 @@ async def test_every_kind_of_write_warns(api, namespace):
 
     pods = f"/api/v1/namespaces/{namespace}/pods"
     assert await write("POST", pods, POD | {"metadata": {"name": "a"}}) == []
-    debug = {"spec": {"ephemeralContainers": [{"name": "d", "image": "i:1", "securityContext": SELINUX}]}}
+    debug = {"spec": {"ephemeralContainers": [{"name": "d", "image": "i:1", "securityContext": WINDOWS}]}}
     found = await write("PATCH", f"{pods}/a/ephemeralcontainers", debug, merge)
-    assert found == ["spec.ephemeralContainers[0].securityContext.seLinuxOptions"]
+    assert found == ["spec.ephemeralContainers[0].securityContext.windowsOptions"]
     assert await write("PATCH", f"{pods}/a/status", {"status": {"resize": "Deferred"}}, merge) == ["status.resize"]

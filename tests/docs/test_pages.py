@@ -119,7 +119,7 @@ def test_manifest_error_is_quoted_as_printed():
 
 def test_unsupported_field_warning_is_quoted_as_printed():
     deployments = next(resource for resource in RESOURCES if resource.kind == "Deployment")
-    pod_spec = {"securityContext": {"seLinuxOptions": {"level": "s0"}}}
+    pod_spec = {"securityContext": {"windowsOptions": {"runAsUserName": "me"}}}
     [warning] = unsupported.warnings(deployments, {"spec": {"template": {"spec": pod_spec}}})
     assert f"\nWarning: {warning}\n" in (ROOT / "docs/reference/compatibility.md").read_text()
 
