@@ -13,7 +13,7 @@ from tests.waiting import eventually
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.long]
 
 NO_NFTABLES = """from minik8s.util.linux import nfttrial
-nfttrial._try_in_new_namespace = lambda: "Operation not supported"
+nfttrial._try_in_new_namespace = lambda version: "Operation not supported"
 """
 
 

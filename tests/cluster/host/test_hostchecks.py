@@ -45,7 +45,7 @@ hide() {
 no_nftables() {
     mkdir /run/site; export PYTHONPATH=/run/site:$PYTHONPATH
     echo 'from minik8s.util.linux import nfttrial
-nfttrial._try_in_new_namespace = lambda: "Operation not supported"' >/run/site/sitecustomize.py
+nfttrial._try_in_new_namespace = lambda version: "Operation not supported"' >/run/site/sitecustomize.py
 }
 put() { file=$(mktemp -p /run); printf "$2" >"$file"; mount --bind "$file" "$1"; }
 cgroup2() { umount -l /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; }

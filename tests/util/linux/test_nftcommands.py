@@ -98,7 +98,7 @@ def test_keys_are_read_as_they_were_written():
     "user", [(), ("unshare", "--user", "--map-user=1000", "--map-group=1000")], ids=["root", "plain-user"]
 )
 def test_the_trial_needs_no_program(user):
-    code = "from minik8s.util.linux import nfttrial; print(repr(nfttrial.error()))"
+    code = "from minik8s.util.linux import nfttrial; print(repr(nfttrial.error() + nfttrial.error(6)))"
     assert subprocess.check_output([*user, "env", "PATH=/nonexistent", sys.executable, "-c", code], text=True) == "''\n"
 
 
@@ -106,3 +106,4 @@ def test_the_trial_needs_no_program(user):
 def test_the_trial_names_what_the_kernel_refuses(monkeypatch):
     monkeypatch.setattr(nfttrial, "_RULES", {("filter", "input", 0): "masquerade"})
     assert "the kernel takes no nftables rules (add rule ip trial input masquerade: " in nfttrial.error.__wrapped__()
+    assert "no nftables rules for IPv6 (add rule ip6 trial input masquerade: " in nfttrial.error.__wrapped__(6)

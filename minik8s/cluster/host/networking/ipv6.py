@@ -15,7 +15,7 @@ def missing() -> str:
         return "the kernel has no IPv6"
     if not xtables.error():
         return xtables.error(6)
-    return nfttrial.error() and f"it needs a packet filter, but {nfttrial.error()}, and {xtables.error()}"
+    return nfttrial.error(6) and f"it needs a packet filter, but {nfttrial.error(6)}, and {xtables.error()}"
 
 
 def subnet(spec: Spec) -> str:
