@@ -19,6 +19,7 @@ from minik8s.cluster.state.environment import kubeconfig_of
 from minik8s.cluster.state.home import OWN_KUBECONFIG, Home, write
 from minik8s.cluster.state.origin import NO_SERVER
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.target import leads_to_other
 from minik8s.kubeclient.config import kubeconfigfile
 from minik8s.util.host import statefile, userfile
 
@@ -230,9 +231,37 @@ def renew(home: Home, content: dict[str, Any]) -> None:
     changed = [(old, new) for old, new in zip(before, credentials_in(_encode(content)), strict=False) if old != new]
     for file in _user_files() if changed else ():
         try:
-            userfile.substitute(file, changed)
+            _renew_merged(file, changed, home)
         except userfile.EditError as error:
             log.warning("%s; to renew its credentials afterwards, run up with --merge-kubeconfig", error)
+
+
+def _renew_merged(file: Path, changed: list[tuple[bytes, bytes]], home: Home) -> None:
+    """Replace credentials in a user's kubeconfig, except in the entries of our original or copy, which has the same."""
+    old = [value.decode() for value, _ in changed]
+    if not any(value in file.read_text(errors="replace") for value in old):
+        return
+    with userfile.locked(file):
+        try:
+            document = kubeconfigfile.read(str(file))
+        except kubeconfigfile.ConfigError:  # its text can still be renewed
+            document = {}
+        clusters = document.get("clusters") or []
+        others = [entry for entry in clusters if leads_to_other(entry["cluster"], str(home.path))]
+        names = [entry["name"] for entry in others]
+        contexts = [entry["context"] for entry in document.get("contexts") or []]
+        users = [context.get("user") for context in contexts if context.get("cluster") in names]
+        others += [entry for entry in document.get("users") or [] if entry["name"] in users]
+        if not any(value in str(others) for value in old):
+            userfile.substitute(file, changed)
+            return
+        new = {before.decode(): after.decode() for before, after in changed}
+        updated = copy.deepcopy(document)
+        for section, (key, _) in _SUPERSEDED.items():
+            for fields in (entry[key] for entry in updated.get(section) or [] if entry not in others):
+                fields.update({field: new[value] for field, value in fields.items() if value in old})
+        if updated != document:
+            _write_yaml(file, updated)
 
 
 def credentials_in(content: bytes) -> list[bytes]:

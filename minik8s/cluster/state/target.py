@@ -145,7 +145,7 @@ def _own_context(target: Target, *, is_named: bool) -> str:
     clusters = [
         entry["name"]
         for entry in document.get("clusters") or []
-        if _is_entry_of(entry, name, own) and not _leads_to_relative(entry["cluster"], target.home)
+        if _is_entry_of(entry, name, own) and not leads_to_other(entry["cluster"], target.home)
     ]
     contexts = [
         entry["name"] for entry in document.get("contexts") or [] if entry["context"].get("cluster") in clusters
@@ -168,8 +168,8 @@ def _is_entry_of(entry: dict[str, Any], name: str, own_kubeconfig: bytes) -> boo
     return entry["name"] == f"mk8s-{name}" or _has_authority_of(entry["cluster"], own_kubeconfig)
 
 
-def _leads_to_relative(cluster: dict[str, Any], home: str) -> bool:
-    """Return whether a kubeconfig's cluster is the original or a copy of that in ``home``. They share their CA."""
+def leads_to_other(cluster: dict[str, Any], home: str) -> bool:
+    """Return whether a kubeconfig's cluster is another local one than ``home``, even if that has the same CA."""
     if cluster.get("server") == origin.api_server(home).get("server"):
         return False
     servers = filter(None, map(origin.api_server, _all_homes()))
@@ -199,7 +199,7 @@ def _merged_home(user_file: str) -> str:
     cluster = clusters.get(context.get("cluster"), {})
     for home in _all_homes():
         has_authority = _has_authority_of(cluster, _read_own_kubeconfig(home))
-        if has_authority and not origin.original(home) and not _leads_to_relative(cluster, home):
+        if has_authority and not origin.original(home) and not leads_to_other(cluster, home):
             return home
     return ""
 

@@ -28,9 +28,10 @@ COPYS = "https://127.0.0.1:20444"
 PRODUCTION = "https://127.0.0.1:64430"
 
 
-def content(name, server):
-    cluster = {"server": server, "certificate-authority-data": "Q0E="}
-    return {"apiVersion": "v1", "kind": "Config"} | kubeconfig_of(f"mk8s-{name}", cluster, {}, f"admin@mk8s-{name}")
+def content(name, server, keys="Q0E="):
+    cluster = {"server": server, "certificate-authority-data": keys}
+    user = {"client-key-data": keys}
+    return {"apiVersion": "v1", "kind": "Config"} | kubeconfig_of(f"mk8s-{name}", cluster, user, f"admin@mk8s-{name}")
 
 
 def servers(file):
@@ -109,6 +110,16 @@ def test_a_merged_entry_is_not_taken_for_another_cluster_with_the_same_ca(origin
     kubeconfig.merge(kubeconfig.user_file(), content("trial", COPYS))
     assert target.resolve().home == str(copy.path)
     assert target.resolve("demo", merged).context == "mk8s-demo"
+
+
+def test_new_keys_of_a_copy_leave_the_originals_merged_entries(original):
+    copy = claimed(copied(original))
+    kubeconfig.renew(copy, content("trial", COPYS))
+    kubeconfig.merge(kubeconfig.user_file(), content("trial", COPYS))
+    kubeconfig.renew(copy, renewed := content("trial", COPYS, "TkVX"))
+    merged = kubeconfigfile.read(str(kubeconfig.user_file()))
+    for section in ("clusters", "users"):
+        assert merged[section] == content("demo", ORIGINALS)[section] + renewed[section]
 
 
 def test_purging_a_copy_whose_first_start_failed_keeps_the_originals_merged_entry(original):
