@@ -72,7 +72,7 @@ async def _explain(findings: list[Finding], client: Client, provider: Provider) 
         disk = str(diskspace.containing(home.path))
     explained = {}
     short = []
-    shortfalls = []
+    shortfalls: list[_Shortfall] = []
     is_full = any(finding.reason == "DiskFull" for finding in local) or (is_home_full and not elsewhere)
     for finding in local:
         met = None if is_full else await _shortfalls(client, finding.path[-1].name, room)
