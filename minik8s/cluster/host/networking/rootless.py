@@ -26,7 +26,7 @@ from ipaddress import ip_network
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.host import remedies, subids
+from minik8s.cluster.host import remedies, subids, survivors
 from minik8s.cluster.host.networking import network
 from minik8s.cluster.planning.fullplan import EGRESS_PORT, HOST_PATH
 from minik8s.cluster.state import pidfile
@@ -219,15 +219,17 @@ def is_inside() -> bool:
 
 
 def _enter(home: Home) -> None:
-    """Join the namespaces of one of the cluster's running processes, or else create new ones."""
+    """Join the namespaces of one of the cluster's running processes or pods, or else create new ones."""
     os.environ["PATH"] = search_path()
     # Kubelets come last, because they may be in a node's own mount namespace.
-    for name in ("supervisor", "guard", "published", *home.processes_recorded()):
-        if record := pidfile.running(home, name):
-            with _keeping_current_directory():
-                _join(record.pid)
-            return
-    _create_namespaces()
+    records = (pidfile.running(home, name) for name in ("supervisor", "guard", "published", *home.processes_recorded()))
+    if pid := next((record.pid for record in records if record), 0) or survivors.member(home):
+        with _keeping_current_directory():
+            _join(pid)
+    else:
+        survivors.kill(home)
+        _create_namespaces()
+    survivors.mark(home)
 
 
 @contextlib.contextmanager
