@@ -25,12 +25,16 @@ def directory(node_root: Path, name: str) -> Path:
     return node_root / FOLDER / name
 
 
+def is_provisioned(volume: Object) -> bool:
+    return meta.annotations(volume).get(PROVISIONED_BY) == PROVISIONER
+
+
 def node_of(volume: Object, nodes: Container[str]) -> str:
     """Return which of ``nodes`` has a PersistentVolume's directory; empty if none, or if it is not one of ours.
 
     The first term of the node affinity has the node's hostname label. If the user chose that label, the path tells.
     """
-    if meta.annotations(volume).get(PROVISIONED_BY) != PROVISIONER:
+    if not is_provisioned(volume):
         return ""
     spec = volume["spec"]
     terms = ((spec.get("nodeAffinity") or {}).get("required") or {}).get("nodeSelectorTerms") or [{}]

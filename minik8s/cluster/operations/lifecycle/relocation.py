@@ -15,13 +15,13 @@ from minik8s.cluster.machines import storepeers
 from minik8s.cluster.operations.lifecycle.down import remove_folder, take_down
 from minik8s.cluster.operations.rewrites import localize, sharedvolumes, userfiles
 from minik8s.cluster.operations.store import datadirs, rejoin, repair
-from minik8s.cluster.planning import federation
+from minik8s.cluster.planning import apibalancer, federation
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers.registry import store_members
 from minik8s.cluster.state import inventory, origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
-from minik8s.cluster.state.variants import Joined
+from minik8s.cluster.state.variants import Joined, Origin
 from minik8s.util.host import programs, statefile, trees
 
 _COPYING = ".copying"
@@ -187,6 +187,10 @@ def _detach(home: Home, spec: Spec, former: str, progress: Progress, *, is_copy:
         storepeers.save(home, storepeers.Record())
         progress.note("the machines that joined stay with the original; here their nodes become NotReady")
     if is_copy:
+        # A copy runs alone. The original's balancer and its API servers would accept the copy's keys.
+        for endpoint in Origin.extra_ports:
+            spec.ports.pop(endpoint, None)
+        apibalancer.servers_file(home).unlink(missing_ok=True)
         _republish(spec, progress)
         _suspend_federation(home, progress)
     spec.save(home)

@@ -91,7 +91,7 @@ class _Places:
     def _of_claim(self, key: str) -> str:
         name = self._objects.get(_CLAIMS + key, {}).get("spec", {}).get("volumeName", "")
         volume = self._objects.get(_VOLUMES + name)
-        if volume is None or localvolumes.node_of(volume, self._spec.node_names):
+        if volume is None or localvolumes.is_provisioned(volume):  # the copy has its own, or lacks that machine
             return ""
         source = volume["spec"]
         if (source.get("local") or source.get("hostPath") or {}).get("path", "").startswith(f"{self._former}/"):

@@ -9,10 +9,12 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.operations.lifecycle import relocation
 from minik8s.cluster.operations.rewrites import sharedvolumes
 from minik8s.cluster.operations.store import datadirs
+from minik8s.cluster.planning import apibalancer
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import origin
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
+from minik8s.cluster.state.variants import Origin
 from tests.cluster.operations.stopped import stopped_cluster
 
 CLAIM = {"persistentVolumeClaim": {"claimName": "c"}}
@@ -56,6 +58,7 @@ def host_path(path, **more):
         (stored({"emptyDir": {}}), ""),
         (stored(CLAIM, host_path("/etc/ssl")), ""),  # in the original's directory, so it moves
         (stored(CLAIM, {"local": {"path": "/usr/node-1/local-volumes/books"}}, metadata=PROVISIONED), ""),
+        (stored(CLAIM, {"local": {"path": "/usr/lib"}}, metadata=PROVISIONED), ""),  # on a machine that joined
     ],
 )
 def test_which_volumes_a_copy_would_share(tmp_path, values, place):
@@ -81,3 +84,19 @@ def test_a_copy_is_refused_for_as_long_as_its_original_exists(tmp_path):
     shutil.rmtree(original.path)
     relocation.claim(copy, Spec.load(copy), Progress(quiet=True))
     assert not origin.former(copy.path)
+
+
+def test_a_copy_does_not_use_the_load_balancer_of_its_original(tmp_path):
+    original = stopped_cluster(tmp_path / "home")
+    spec = Spec.load(original)
+    spec.config.machines = True
+    spec.ports |= Origin.extra_ports
+    spec.save(original)
+    apibalancer.servers_file(original).write_text("192.0.2.7:6443\n")
+    copy = Home("trial", original.path.parent)
+    shutil.copytree(original.path, copy.path, symlinks=True)
+
+    relocation.claim(copy, Spec.load(copy), Progress(quiet=True))
+
+    assert not Spec.load(copy).ports.keys() & Origin.extra_ports.keys()
+    assert not apibalancer.servers_file(copy).exists()

@@ -61,7 +61,9 @@ def following(spec: Spec, before: Spec, after: Spec, requested: ClusterConfig) -
     old = before.config.select(keys)
     config = spec.config.copy()
     config.assign({key: value for key, value in after.config.select(keys).items() if value != old[key]})
-    return spec.with_config(config, name=after.name)
+    given_up = before.ports.keys() - after.ports.keys()
+    ports = {endpoint: port for endpoint, port in spec.ports.items() if endpoint not in given_up}
+    return spec.with_config(config, name=after.name, ports=ports)
 
 
 def _joined_spec(options: UpOptions, stored: Spec) -> Spec:
