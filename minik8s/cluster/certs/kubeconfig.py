@@ -168,7 +168,8 @@ def _without_entries(document: dict[str, Any], name: str) -> dict[str, Any]:
     updated = dict(document)
     for section in ("clusters", "contexts"):
         updated[section] = [entry for entry in document.get(section) or [] if entry["name"] != name]
-    updated["users"] = [entry for entry in document.get("users") or [] if not entry["name"].endswith(f"@{name}")]
+    users = document.get("users") or []  # ours are USER@NAME, and kind's is NAME
+    updated["users"] = [entry for entry in users if entry["name"].rpartition("@")[2] != name]
     if document.get("current-context") == name:
         updated["current-context"] = ""
     return updated
@@ -285,23 +286,30 @@ def _own_cluster(home: Home) -> dict[str, Any]:
 
 
 def forget(home: Home) -> None:
-    """Remove a purged cluster's entries from the user's kubeconfig files, undoing ``--merge-kubeconfig``.
+    """Remove a purged cluster's entries from the user's kubeconfig files, as ``--merge-kubeconfig`` and kind add them.
 
     A file that cannot be edited stays as it is, with a warning.
     """
     entry = _own_cluster(home)
     if not entry or entry["cluster"]["server"] == NO_SERVER:  # then the merged entries are its original's
         return
+    entries = [entry]
+    with contextlib.suppress(ClusterError, OSError, KeyError):  # a damaged cluster is purged too
+        spec = Spec.load(home)
+        if kind_name := spec.config.kind.get("name"):
+            entries.append({**entry, "name": f"kind-{kind_name}"})
+        # It may have been merged before there was an API load balancer.
+        entries += [{**each, "cluster": {**each["cluster"], "server": spec.api_url()}} for each in entries]
     for file in _user_files():
-        is_purged_too = file.resolve().is_relative_to(home.path.resolve())
-        if not is_purged_too and entry["name"] in file.read_text(errors="replace"):
-            try:
-                unmerge(file, entry)
-            except (ClusterError, OSError) as error:
-                log.warning("%s stays in %s: %s", entry["name"], file, error)
-                continue
-            with contextlib.suppress(ClusterError, OSError, KeyError):  # merged before there was an API load balancer
-                unmerge(file, {**entry, "cluster": {**entry["cluster"], "server": Spec.load(home).api_url()}})
+        if file.resolve().is_relative_to(home.path.resolve()):  # it is purged too
+            continue
+        text = file.read_text(errors="replace")
+        try:
+            for each in entries:
+                if each["name"] in text:
+                    unmerge(file, each)
+        except (ClusterError, OSError) as error:
+            log.warning("%s stays in %s: %s", each["name"], file, error)
 
 
 def release_added(home: Home) -> list[str]:
