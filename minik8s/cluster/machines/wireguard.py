@@ -96,7 +96,7 @@ def require() -> None:
         raise ClusterError("WireGuard needs the command wg, which is missing (Debian package wireguard-tools)")
     trial = f"wg-{os.getpid()}"
     _create_device(trial)
-    network.run(["ip", "link", "del", trial])
+    _delete_device(trial)
 
 
 def public_key(home: Home) -> str:
@@ -269,6 +269,12 @@ def _create_device(device_name: str) -> None:
         network.run(["wireguard-go", device_name])
 
 
+def _delete_device(device_name: str) -> None:
+    """Delete a device. wireguard-go leaves its socket behind if that happens while it starts."""
+    network.run(["ip", "link", "del", device_name])
+    Path(f"/run/wireguard/{device_name}.sock").unlink(missing_ok=True)
+
+
 def start(spec: Spec, home: Home) -> None:
     """Create a spoke's device if it is missing, for the kubelet to listen on. The host agent adds its peers."""
     if device(spec) not in network.all_links():
@@ -341,4 +347,4 @@ def remove(spec: Spec) -> None:
     """Delete the WireGuard routes and device, if they exist."""
     _sync_routes(spec, set())
     if device(spec) in network.all_links():
-        network.run(["ip", "link", "del", device(spec)])
+        _delete_device(device(spec))
