@@ -206,13 +206,23 @@ class Home:
             raise _unusable(error) from None
         if not self.temporary:
             roots.record(str(self.path.parent))
-        # Beside the folder, not in it: `down --purge` removes the folder while others wait for the lock.
-        with transient_flock(self.path.parent / f".{self.name}.lock", on_wait, is_kept=self.is_marked):
+        with transient_flock(self._lock_file, on_wait, is_kept=self.is_marked):
             _lock_holders.add(holder)
             try:
                 yield
             finally:
                 _lock_holders.remove(holder)
+
+    def remove_lock(self) -> None:
+        """Delete the lock's file, if the cluster has moved away and left it."""
+        if self._lock_file.exists() and not self.is_marked():
+            with self.locked(lambda: None):
+                pass
+
+    @property
+    def _lock_file(self) -> Path:
+        """It is beside the folder, because ``down --purge`` removes the folder while others wait for the lock."""
+        return self.path.parent / f".{self.name}.lock"
 
 
 def _unusable(error: OSError) -> Exception:

@@ -71,6 +71,10 @@ def _claim(
             "use the original, or move it away while it is stopped"
         )
     progress.done(f"cluster {home.name} {'is a copy of' if is_copy else 'was moved from'} {former}")
+    with contextlib.suppress(
+        ClusterError, PermissionError
+    ):  # it may have been another user's, or have had no valid name
+        Home.at(former).remove_lock()
     is_copy = _claim_data(home, progress) or is_copy
     if is_copy and rewrites_store:  # also if it is refused now
         kubeconfig.disconnect(home)

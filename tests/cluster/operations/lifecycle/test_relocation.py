@@ -100,3 +100,17 @@ def test_a_copy_does_not_use_the_load_balancer_of_its_original(tmp_path):
 
     assert not Spec.load(copy).ports.keys() & Origin.extra_ports.keys()
     assert not apibalancer.servers_file(copy).exists()
+
+
+def test_a_renamed_cluster_leaves_no_lock_of_its_former_name(tmp_path):
+    former = stopped_cluster(tmp_path / "home")
+    with former.locked(print):
+        pass
+    moved = Home("other", former.path.parent)
+    former.path.rename(moved.path)
+    lock = former.path.with_name(f".{former.name}.lock")
+    assert lock.exists()
+
+    relocation.claim(moved, Spec.load(moved), Progress(quiet=True))
+
+    assert not lock.exists()
