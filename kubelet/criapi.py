@@ -69,6 +69,10 @@ class PortMapping:
     host_ip: str = ""
 
 
+#: On the sandbox of a pod that has a user or group above 65535: all of its ids, separated by spaces.
+IDS_ANNOTATION = "minik8s.io/sandbox.ids"
+
+
 @dataclass(slots=True)
 class PodSandboxConfig:
     metadata: PodSandboxMetadata

@@ -41,6 +41,14 @@ def fs_group(pod: v1.Pod) -> int | None:
     return (pod["spec"].get("securityContext") or {}).get("fsGroup")
 
 
+def named_ids(pod: v1.Pod) -> set[int]:
+    """Return the users and groups that the security contexts of a pod and its containers name."""
+    contexts = [effective(pod, container) for container in spec.every_container(pod)]
+    named = [context.get(field) for context in contexts for field in ("runAsUser", "runAsGroup")]
+    named += [fs_group(pod), *((pod["spec"].get("securityContext") or {}).get("supplementalGroups") or ())]
+    return {number for number in named if number is not None}
+
+
 def security_context(
     pod: v1.Pod, container: v1.Container, profiles: Path, *, seccomp_default: bool | None = None
 ) -> SecurityContext:

@@ -23,8 +23,10 @@ from minik8s.kubelet.container.resources import (
     quota,
     shares,
 )
-from minik8s.kubelet.container.security import check_non_root, security_context, with_image_user
+from minik8s.kubelet.container.security import check_non_root, named_ids, security_context, with_image_user
+from minik8s.kubelet.cri.shim.identity import high_ids
 from minik8s.kubelet.criapi import (
+    IDS_ANNOTATION,
     ContainerConfig,
     ContainerMetadata,
     Device,
@@ -86,6 +88,8 @@ def sandbox_config(pod: v1.Pod, node: NodeSettings, attempt: int) -> PodSandboxC
         cpu_quota=quota(limits.get("cpu", 0)),
         memory_limit_in_bytes=limits.get("memory", 0),
     )
+    if high_ids(ids := named_ids(pod)):
+        config.annotations[IDS_ANNOTATION] = " ".join(map(str, sorted(ids)))
     if spec.is_host_network(pod):
         config.network = NamespaceMode.NODE
     if pod_spec.get("hostPID"):

@@ -6,9 +6,8 @@ from pathlib import Path
 from minik8s.apimachinery import v1
 from minik8s.apimachinery.meta import ReadOnlyObject
 from minik8s.kubelet.cm import hugepages
-from minik8s.kubelet.container.security import fs_group
 from minik8s.kubelet.volumes import memory, mounting
-from minik8s.kubelet.volumes.ownership import may_assign
+from minik8s.kubelet.volumes.ownership import may_assign, volume_group
 from minik8s.kubelet.volumes.payload import VolumeError
 
 
@@ -48,7 +47,7 @@ def _lacks_mount(path: Path, medium: str, *, may_mount: bool) -> bool:
 
 
 def _apply_fs_group(path: Path, pod: v1.Pod) -> None:
-    group = fs_group(pod)
+    group = volume_group(pod)
     if group is not None and may_assign(group, "gid"):
         os.chown(path, -1, group)
         path.chmod(path.stat().st_mode & 0o7777 | 0o2770)

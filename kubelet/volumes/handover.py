@@ -18,7 +18,7 @@ from minik8s.apimachinery import v1
 from minik8s.kubelet.cri.shim import paths
 from minik8s.kubelet.criapi import ContainerUser, Mount
 from minik8s.kubelet.layout import Layout
-from minik8s.kubelet.volumes.ownership import may_assign
+from minik8s.kubelet.volumes.ownership import may_assign, on_disk
 from minik8s.util.host import statefile
 
 log = logging.getLogger(__name__)
@@ -62,11 +62,13 @@ def hand_over(layout: Layout) -> None:
     remaining = {}
     # A subPath comes before the volume that holds it.
     for path, writer in sorted(_load(layout).items(), reverse=True):
-        if not (may_assign(writer["uid"], "uid") and may_assign(writer["gid"], "gid")):
+        uid = on_disk(writer["uid"])
+        gid = on_disk(writer["gid"])
+        if not (may_assign(uid, "uid") and may_assign(gid, "gid")):
             remaining[path] = writer
             continue
         try:
-            _change_owner(layout.root, path, writer["uid"], writer["gid"])
+            _change_owner(layout.root, path, uid, gid)
             log.info("%s now belongs to %d:%d, who wrote it", layout.root / path, writer["uid"], writer["gid"])
         except FileNotFoundError:  # the volume was deleted
             continue

@@ -23,7 +23,6 @@ from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import ContainerFailure, config_error
 from minik8s.kubelet.container.mounts import is_recursive_read_only, propagation
-from minik8s.kubelet.container.security import fs_group
 from minik8s.kubelet.containerized import on_host
 from minik8s.kubelet.cri import is_docker
 from minik8s.kubelet.criapi import Device, Mount
@@ -42,7 +41,7 @@ from minik8s.kubelet.volumes import (
     subpath,
 )
 from minik8s.kubelet.volumes.nested import Backing, Planned
-from minik8s.kubelet.volumes.ownership import has_one_id, may_assign, write_payload
+from minik8s.kubelet.volumes.ownership import has_one_id, may_assign, volume_group, write_payload
 from minik8s.kubelet.volumes.payload import DEFAULT_MODE, AttachLimitError, VolumeError
 from minik8s.kubelet.volumes.pvc import ClaimError, ClaimVolumes, NodeAffinityError
 from minik8s.kubelet.volumes.tokens import TokenManager
@@ -260,7 +259,7 @@ class VolumeManager:
             path.mkdir(parents=True, exist_ok=True)
         # The modes of upstream's emptyDir and tmpfs. Containers mount it read-only.
         path.chmod(0o777 if "configMap" in volume else 0o1777)
-        group = fs_group(pod)
+        group = volume_group(pod)
         if group is not None and not has_one_id() and may_assign(group, "gid"):
             os.chown(path, -1, group)
             path.chmod(path.stat().st_mode | stat.S_ISGID)

@@ -14,9 +14,11 @@ from minik8s.apimachinery import v1
 from minik8s.kubelet.container.security import effective, fs_group
 from minik8s.kubelet.containerized import on_host
 from minik8s.kubelet.cri.shim import paths
+from minik8s.kubelet.cri.shim.identity import stand_in
 from minik8s.kubelet.volumes import atomic
 from minik8s.kubelet.volumes.payload import VolumeError
 from minik8s.util.host import system
+from minik8s.util.linux.privileges import other_users
 
 log = logging.getLogger(__name__)
 
@@ -37,6 +39,17 @@ def may_assign(id: int, kind: Literal["uid", "gid"]) -> bool:
     return any(id in mapped for mapped in _mapped(kind))
 
 
+def on_disk(id: int) -> int:
+    """Return the id that a file must have for a pod to see this one, which differs above 65535 without root."""
+    return stand_in(id) if stand_in(id) != id and other_users() else id
+
+
+def volume_group(pod: v1.Pod) -> int | None:
+    """Return the group that a pod's ``fsGroup`` gives to its volumes."""
+    group = fs_group(pod)
+    return None if group is None else on_disk(group)
+
+
 def has_one_id() -> bool:
     """Return whether this is a rootless cluster without subordinate ids, in which each container owns every file."""
     return system.LINUX and sum(map(len, _mapped("uid"))) == 1
@@ -51,7 +64,7 @@ def _mapped(kind: str) -> list[range]:
 async def set_volume_ownership(pod: v1.Pod, path: Path) -> None:
     """Apply the pod's ``fsGroup``, if it has one, to a volume according to its ``fsGroupChangePolicy``."""
     context = pod["spec"].get("securityContext") or {}
-    group = context.get("fsGroup")
+    group = volume_group(pod)
     if group is None or has_one_id():
         return
     if may_assign(group, "gid"):
@@ -129,7 +142,7 @@ def _set_group_and_mode(file: int | str, group: int, mode: int) -> None:
 
 def write_payload(path: Path, files: dict[str, atomic.File], pod: v1.Pod, volume: str) -> None:
     """Write the files of a pod's ``volume`` with the pod's fsGroup, or with modes that stand in for it."""
-    group = fs_group(pod)
+    group = volume_group(pod)
     if has_one_id():
         users = _users_of(pod, volume) if group is None else None
         atomic.write(path, {name: _with_one_owner(file, users, path / name) for name, file in files.items()})
@@ -165,7 +178,10 @@ def _with_one_owner(file: atomic.File, users: set[int] | None, written: Path) ->
 
 
 def _readable_by_owner(file: atomic.File) -> atomic.File:
-    return file if file.user is None or may_assign(file.user, "uid") else _readable_by_all(file)
+    if file.user is None:
+        return file
+    user = on_disk(file.user)
+    return replace(file, user=user) if may_assign(user, "uid") else _readable_by_all(file)
 
 
 def _readable_by_all(file: atomic.File) -> atomic.File:

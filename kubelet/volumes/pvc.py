@@ -218,7 +218,7 @@ class ClaimVolumes:
 
     async def _apply_fs_group(self, pod: v1.Pod, name: str, path: Path) -> None:
         """Give a local volume the pod's fsGroup, unless that would change the files under another pod."""
-        group = fs_group(pod)
+        group = ownership.volume_group(pod)
         if group is None:
             return
         if not self.uses(path):
@@ -228,7 +228,7 @@ class ClaimVolumes:
             current = path.stat().st_gid
         could_apply = ownership.may_assign(group, "gid") and not ownership.has_one_id()
         if current != group and could_apply and self._record_event:
-            message = f"The requested fsGroup is {group}, but the volume {name} has GID {current}."
+            message = f"The requested fsGroup is {fs_group(pod)}, but the volume {name} has GID {current}."
             self._record_event(pod, "Warning", "AlreadyMountedVolume", f"{message} The volume may not be shareable.")
 
     def _local_directory(self, pod: v1.Pod, volume: Object) -> Path:

@@ -18,7 +18,7 @@ from minik8s.kubelet.cri.native.seccompdefault import default_profile
 from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.podfiles import read_profile
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.cri.shim.identity import ALL, CAPABILITIES, capability_mask
+from minik8s.kubelet.cri.shim.identity import ALL, CAPABILITIES, capability_mask, high_ids
 from minik8s.kubelet.cri.shim.landlock import has_scopes
 from minik8s.kubelet.cri.shim.specs import (
     CgroupMount,
@@ -62,6 +62,7 @@ def pause_spec(sandbox: Sandbox, state_dir: str) -> PauseSpec:
         "new": namespaces,
         "users": not config.host_users,
         "other_users": other_users() if sandbox.mode == "user" else 0,
+        "high_ids": _high_ids(sandbox),
         "node_users": _stays_in_user_namespace(sandbox),
         "network_users": _joins_owner_of_network(sandbox),
         "mark": f"{state_dir}:{sandbox.id}",
@@ -72,6 +73,14 @@ def pause_spec(sandbox: Sandbox, state_dir: str) -> PauseSpec:
         "program": program(os.uname().machine),
         "seccomp": _pause_filter(),
     }
+
+
+def _high_ids(sandbox: Sandbox) -> list[int]:
+    """Return the ids above 65535 that a rootless pod's own user namespace maps."""
+    if sandbox.mode != "user" or not other_users() or _stays_in_user_namespace(sandbox):
+        return []
+    named = sandbox.config.annotations.get(criapi.IDS_ANNOTATION, "").split()
+    return high_ids({int(word) for word in named if word.isdecimal()})
 
 
 def _stays_in_user_namespace(sandbox: Sandbox) -> bool:
@@ -360,6 +369,7 @@ def container_spec(
         "group": security.run_as_group,
         "groups": list(security.supplemental_groups),
         "set_groups": sandbox.mode == "root" or (sandbox.mode == "user" and other_users() > 0),
+        "high_ids": _high_ids(sandbox),
         "strict_groups": security.strict_groups,
         "capabilities": capabilities,
         "privileged": security.privileged,

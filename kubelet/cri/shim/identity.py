@@ -16,6 +16,11 @@ _ENOENT = 2
 _EINVAL = 22
 _LAST_ID = (1 << 31) - 1
 _MAX_TABLE = 1 << 24  # characters
+_LOW_IDS = 1 << 16
+# The range of systemd's dynamic users, which images leave alone. Its size is a prime, since high ids are round.
+_FIRST_STAND_IN = 61184
+_STAND_INS = 4327
+_MAX_HIGH_IDS = 64  # an id map must fit in a page
 
 # In the kernel's order: the index is the capability's number.
 CAPABILITIES = [
@@ -112,6 +117,33 @@ def capability_mask(add: list[str], drop: list[str]) -> int:
         if bits != ALL:
             mask &= ~bits
     return mask
+
+
+def stand_in(number: int) -> int:
+    """Return the id that stands for a user or group in a rootless cluster, which has ids up to 65535 only.
+
+    OpenShift's manifests have ids such as 1000660000. A pod's user namespace maps that one to 63491, in place of 63491
+    itself. So the pod sees its id, and its files belong to 63491 for the kubelet and for pods without that id.
+    """
+    return number if number < _LOW_IDS else _FIRST_STAND_IN + number % _STAND_INS
+
+
+def high_ids(numbers: set[int]) -> list[int]:
+    """Return those of a pod's ids that need a :func:`stand_in`, and share it with none of its other ids."""
+    used = [stand_in(number) for number in numbers]
+    return sorted(n for n in numbers if n >= _LOW_IDS and used.count(stand_in(n)) == 1)[:_MAX_HIGH_IDS]
+
+
+def id_map(others: int, high: list[int]) -> str:
+    """Return the id map of a rootless pod: the cluster's root and its ``others``, with the stand-ins of ``high``."""
+    rows = ["0 0 1"]  # apart from the others, as in the cluster's own map
+    first = 1
+    for number in sorted(high, key=stand_in):
+        if count := stand_in(number) - first:
+            rows.append(f"{first} {first} {count}")
+        rows.append(f"{number} {stand_in(number)} 1")
+        first = stand_in(number) + 1
+    return "\n".join([*rows, f"{first} {first} {others + 1 - first}"])
 
 
 def read_table(path: str, root: str = "") -> list[list[str]]:

@@ -333,14 +333,19 @@ def _switch_user(spec: ContainerSpec, nested: singleuser.Namespace | None, sync:
     if nested:
         gid = singleuser.group_of(uid, gid, spec["capabilities"])
         nested.enter(uid, gid)
-    if unmapped := [number for number in (uid, gid, *groups) if number >= users.COUNT]:
+    if unmapped := [
+        number for number in (uid, gid, *groups) if number >= users.COUNT and number not in spec["high_ids"]
+    ]:
         if spec["users"]:
             raise OSError(
                 _EINVAL, f"user or group {unmapped[0]}: with hostUsers: false a pod has ids up to {users.COUNT - 1}"
             )
         if spec["mode"] == "user" and spec["set_groups"]:
-            limit = f"a rootless cluster has ids up to {users.COUNT - 1}"
-            remedy = "lower runAsUser, runAsGroup, fsGroup or supplementalGroups, or run the cluster as root"
+            limit = (
+                f"a rootless cluster has ids up to {users.COUNT - 1}, and higher ones only from the securityContext "
+                "with which a pod without hostNetwork was created"
+            )
+            remedy = "name it there, lower it, or run the cluster as root"
             raise OSError(_EINVAL, f"user or group {unmapped[0]}: {limit}: {remedy}")
     _chown_stdio(uid)
     if sync is not None:  # before seccomp, whose profile need not allow sending

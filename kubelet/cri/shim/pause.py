@@ -32,7 +32,7 @@ def main(spec: PauseSpec, sync: Any) -> NoReturn:
         root_only = "user" in new and not spec["other_users"]  # the user namespace maps no other id
         if spec["other_users"]:
             if not spec["node_users"]:
-                users.enter_with_all(spec["other_users"])
+                users.enter_with_all(spec["other_users"], spec["high_ids"])
             new = [kind for kind in new if kind != "user"]
         elif spec["network_users"]:
             singleuser.join_owner_of("/proc/self/ns/net")

@@ -85,6 +85,7 @@ class ContainerSpec(OverlaySpec):
     group: int | None  # runAsGroup
     groups: list[int]
     strict_groups: bool  # whether to leave out the user's groups in the image
+    high_ids: list[int]  # as in PauseSpec
     set_groups: bool  # whether more than one id is available. If not, see singleuser
 
     # The process
@@ -122,6 +123,7 @@ class PauseSpec(TypedDict):
     new: list[str]  # the namespaces to create
     users: bool  # whether the pod has its own user namespace
     other_users: int  # the number of subordinate ids of a rootless cluster
+    high_ids: list[int]  # the ids above 65535 that the pod's user namespace maps all the same
     node_users: bool  # whether the pod stays in the user namespace of that cluster
     network_users: bool  # whether, without subordinate ids, it joins the one that owns the node's network
     hostname: str

@@ -11,7 +11,7 @@ pod's root.
 import posix
 from posixpath import dirname, islink
 
-from . import processes, rootfs, syscalls
+from . import identity, processes, rootfs, syscalls
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,9 +36,9 @@ def enter_new() -> int:
     raise OSError(_EAGAIN, "no range of user ids is free on this machine")
 
 
-def enter_with_all(others: int) -> None:
-    """Become root of a new user namespace that maps all of a rootless cluster's ids."""
-    _enter(f"0 0 1\n1 1 {others}", lambda _: True)  # two ranges, as in the cluster's own map
+def enter_with_all(others: int, high_ids: list[int]) -> None:
+    """Become root of a new user namespace that maps all of a rootless cluster's ids, and the pod's ``high_ids``."""
+    _enter(identity.id_map(others, high_ids), lambda _: True)
 
 
 def _enter(ids: str, is_acceptable: Callable[[int], bool]) -> bool:

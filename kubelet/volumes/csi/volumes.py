@@ -338,7 +338,7 @@ class CsiVolumes:
 
 def _mount_group(driver: Any, pod: v1.Pod) -> int | None:
     """Return the pod's fsGroup if the driver applies it itself, else None."""
-    return fs_group(pod) if driver.has_capability("VOLUME_MOUNT_GROUP") else None
+    return ownership.volume_group(pod) if driver.has_capability("VOLUME_MOUNT_GROUP") else None
 
 
 async def _call_driver(call: Coroutine[Any, Any, None]) -> None:

@@ -69,3 +69,16 @@ def test_a_volumes_group_outside_the_range_is_refused(tmp_path, group):
 def test_a_capability_with_the_prefix_cap_drops_but_does_not_add():
     assert identity.capability_mask(["CAP_NET_ADMIN"], []) == identity.capability_mask([], [])
     assert identity.capability_mask(["CHOWN", "KILL"], ["ALL", "CAP_KILL"]) == 1 << identity.CAPABILITIES.index("CHOWN")
+
+
+def test_a_pods_id_map_gives_each_high_id_a_place_of_its_own():
+    place = identity.stand_in(1000660000)
+    assert identity.high_ids({0, 1000660000, 1000660001}) == [1000660000, 1000660001]
+    assert identity.high_ids({place, 1000660000}) == []
+    assert identity.id_map(65535, []) == "0 0 1\n1 1 65535"
+    assert identity.id_map(65535, [1000660001, 1000660000]).splitlines()[1:] == [
+        f"1 1 {place - 1}",
+        f"1000660000 {place} 1",
+        f"1000660001 {place + 1} 1",
+        f"{place + 2} {place + 2} {65534 - place}",
+    ]

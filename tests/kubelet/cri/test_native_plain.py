@@ -217,7 +217,7 @@ def test_the_first_id_beyond_a_user_namespace_is_refused(monkeypatch, mode, firs
     monkeypatch.setattr(launch, "_chown_stdio", Mock())
     spec = dict.fromkeys(["user", "group", "groups", "strict_groups"])
     with pytest.raises(OSError, match=f"group {users.COUNT}: .* ids up to {users.COUNT - 1}"):
-        launch._switch_user(spec | {"mode": mode, "users": first_id, "set_groups": True}, None, None)
+        launch._switch_user(spec | {"mode": mode, "users": first_id, "set_groups": True, "high_ids": []}, None, None)
 
 
 async def test_a_confined_process_cannot_reach_its_users_keyrings(plain):

@@ -45,7 +45,8 @@ async def main():
         network = NamespaceMode(case.get("network", "POD"))
         shared = case.get("pod", name)
         pod = PodSandboxConfig(PodSandboxMetadata(shared, shared, "d"), log_directory=home + "/logs", network=network,
-                               pid=NamespaceMode.POD if "pod" in case else NamespaceMode.CONTAINER)
+                               pid=NamespaceMode.POD if "pod" in case else NamespaceMode.CONTAINER,
+                               annotations={IDS_ANNOTATION: case.get("ids", "")})
         sandboxes[shared] = sandboxes.get(shared) or await runtime.run_pod_sandbox(pod)
         config = ContainerConfig(ContainerMetadata(name), case.get("image", "server:1"), log_path=name,
                                  command=case.get("command", []), args=case.get("args", []),
@@ -130,9 +131,17 @@ def test_with_subordinate_ids_images_run_as_they_do_for_root(home):
         "sys-of-node": {"command": SYS, "network": "NODE"},
         "usr": {"image": "mk8s.local/host", "command": ["ls", "/usr/share/mk8s"], "mounts": ["/usr/share/mk8s/file"]},
         "fs-group": {"command": ["id"], "security": {"supplemental_groups": [65536]}},
+        "high": {
+            "command": ["sh", "-c", "id -u; touch /tmp/own; stat -c %u /tmp/own /home/app; echo serving; sleep 600"],
+            "security": {"run_as_user": 1000660000, "supplemental_groups": [1000670000]},
+            "ids": "1000660000 1000670000",
+            "exec": "id -G",
+        },
     }
     said = run(home, cases, subordinate_ids=True)
-    assert "has ids up to 65535: lower runAsUser, runAsGroup, fsGroup" in said["fs-group"]["message"]
+    assert "group 65536: a rootless cluster has ids up to 65535" in said["fs-group"]["message"]
+    assert said["high"]["log"] == ["1000660000", "1000660000", "101", "serving"]
+    assert said["high"]["exec"] == ["0", "1000670000"]
     assert said["server"]["log"] == ["starting", "101", "1777 0", "750 101", "serving"]
     assert said["capable"]["log"] == ["CapEff:\t0000000000000400"]
     assert said["ping"]["log"] == ["0\t65535"]
