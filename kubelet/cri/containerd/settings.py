@@ -104,6 +104,11 @@ disabled_plugins = {toml(_DISABLED_PLUGINS)}
 [grpc]
 address = {toml(str(places.socket))}
 
+# A new containerd kills the pod of a shim that misses one of these. By default they are 5 s and 2 s.
+[timeouts]
+"io.containerd.timeout.shim.load" = "2m"
+"io.containerd.timeout.task.state" = "2m"
+
 [metrics]
 address = {toml(metrics)}
 

@@ -92,9 +92,12 @@ class RemoteRuntime:
         self._version = (response.runtime_name, response.runtime_version)
         status = await self._connection.call(pb.StatusRequest(verbose=True))
         self._uses_our_plugin = verbose.uses_our_cni_plugin(status.info)
-        runtime_namespace = await asyncio.to_thread(self._connection.network_namespace)
-        self._moves_sandboxes = not self._uses_our_plugin and _is_other_network_namespace(runtime_namespace)
-        self._lowest_oom_score = await asyncio.to_thread(self._connection.lowest_oom_score)
+        try:
+            runtime_namespace = await asyncio.to_thread(self._connection.network_namespace)
+            self._moves_sandboxes = not self._uses_our_plugin and _is_other_network_namespace(runtime_namespace)
+            self._lowest_oom_score = await asyncio.to_thread(self._connection.lowest_oom_score)
+        except (ConnectionError, FileNotFoundError, ProcessLookupError) as error:
+            raise RuntimeServiceError(f"the container runtime has just exited: {error}") from error
         if self._lowest_oom_score is not None:
             logger.info("the runtime lacks CAP_SYS_RESOURCE: no oom_score_adj is below %d", self._lowest_oom_score)
         self._supports_cdi = _supports_cdi(*self._version, verbose.config(status.info))

@@ -4,9 +4,11 @@ import asyncio
 import json
 import os
 import resource
+import signal
 import socket
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -20,10 +22,15 @@ from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.criapi import PortMapping
+from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.util.formats import duration
+from minik8s.util.linux.rtnetlink import Rtnetlink
 from tests.kubelet.cri.conftest import IMAGE, AnyNode, Engine, running
 from tests.kubelet.images.archives import docker_files, packed
 from tests.kubelet.images.docker_registry import HTPASSWD, PRIVATE, busybox_image, push, serving
 from tests.ports import free_port
+from tests.waiting import eventually, eventually_async
 
 pytestmark = [
     pytest.mark.root,
@@ -145,5 +152,60 @@ async def test_the_systemd_cgroup_driver_is_read_from_a_containerd_without_runti
         try:
             with pytest.raises(RuntimeServiceError, match=r"^system\.slice$"):
                 await node.sandbox()
+        finally:
+            await node.runtime.close()
+
+
+def test_containerd_gives_a_slow_shim_more_time_than_by_default(tmp_path):
+    """It ignores a timeout whose name it does not know, and kills the pod of a shim that misses one of these."""
+    ours = tomllib.loads(settings.text(settings.ContainerdPaths(tmp_path), ""))["timeouts"]
+    printed = subprocess.run(["containerd", "config", "default"], capture_output=True, text=True, check=True).stdout
+    defaults = tomllib.loads(printed)["timeouts"]
+    for name in ("io.containerd.timeout.shim.load", "io.containerd.timeout.task.state"):
+        assert duration.parse_seconds(ours[name]) > 10 * duration.parse_seconds(defaults[name])
+
+
+async def test_a_pod_runs_on_while_containerd_is_replaced_at_each_step_of_a_kubelets_start(
+    own_network, tmp_path, monkeypatch
+):
+    with Rtnetlink() as netlink:  # containerd exits if its streaming server cannot listen
+        netlink.set_up(netlink.link("lo").index)
+    home = Path("/tmp", f"mk8s-replaced-{os.getpid()}")
+    settings.write(settings.ContainerdPaths(home), "")
+    # Like the supervisor, the shell starts the next containerd as soon as one has ended.
+    once = f"containerd --config {home}/config.toml & echo $! >{home}/pid; wait"
+    keep = f"trap 'kill $!; wait; exit' TERM; while :; do {once}; done"
+    with running(home, ["sh", "-c", keep]):
+        node = AnyNode.at(Engine(f"unix://{home}/cri.sock", "", purge), str(tmp_path / "node"), tmp_path / "logs")
+        await node.runtime.start()
+        await node.run(await node.sandbox(), "sleep 600", image=IMAGE)
+
+        async def observed():
+            cache = PLEG(node.runtime, Layout(node.root_dir), ["192.0.2.1"], lambda uid: None)
+            await cache.relist()
+            return [cache.pod(uid) for uid in cache.pods()]
+
+        async def as_a_new_kubelet():
+            await node.restart()
+            return await observed()
+
+        before = await observed()
+        call = Connection.call
+        interrupted = set()
+
+        async def replace_before_each_kind(self, request, *arguments):
+            if type(request) not in interrupted:
+                interrupted.add(type(request))
+                pid = int(eventually((home / "pid").read_text))
+                os.kill(pid, signal.SIGTERM)
+                eventually(lambda: (home / "pid").read_text() not in ("", f"{pid}\n"), "the next containerd")
+            return await call(self, request, *arguments)
+
+        try:
+            with monkeypatch.context() as patch:
+                patch.setattr(Connection, "call", replace_before_each_kind)
+                after = await eventually_async(as_a_new_kubelet, "an answer", ignoring=RuntimeServiceError)
+            assert {pb.VersionRequest, pb.ListContainersRequest, pb.ContainerStatusRequest} < interrupted
+            assert after == before
         finally:
             await node.runtime.close()
