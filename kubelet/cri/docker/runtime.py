@@ -81,8 +81,9 @@ class DockerRuntime:
         await self._engine.start()
         self._state_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
         if has_root() or containerized.is_enabled():  # a rootless engine's containers share its user namespace
-            self._sandboxes.network = network(self._state_dir / "network", self._cni)
-            await self._pod_cgroups.start(self._engine)
+            if self._sandboxes.network is None:  # else this is another attempt
+                await self._pod_cgroups.start(self._engine)
+                self._sandboxes.network = network(self._state_dir / "network", self._cni)
         else:
             logger.warning("not root: pods are on the engine's own bridge network")
         await self._watcher.start()

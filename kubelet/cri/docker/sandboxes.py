@@ -63,9 +63,15 @@ class Sandboxes:
         return {entry["Id"] for entry in await self._containers.of_type("podsandbox") if entry["State"] == "running"}
 
     async def _adopt_sandbox(self, sandbox_id: str) -> None:
-        """Restore the network of an earlier kubelet's sandbox, or kill the sandbox so that its pod gets a new one."""
+        """Restore the network of an earlier kubelet's sandbox, or kill the sandbox so that its pod gets a new one.
+
+        An engine that does not answer says nothing about the sandbox: its error is raised, and the caller tries again.
+        """
         try:
             details = await self._engine.inspect(sandbox_id)
+        except criapi.NotFound:
+            return
+        try:
             if not (self._sandbox_dir(sandbox_id) / "resolv.conf").exists():
                 raise RuntimeServiceError("it was never set up completely")
             if details["HostConfig"]["NetworkMode"] == "host":

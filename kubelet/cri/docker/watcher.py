@@ -43,6 +43,8 @@ class Watcher:
         self._delayed_exit_events: set[asyncio.Task[None]] = set()
 
     async def start(self) -> None:
+        if self._task is not None:  # a later step of the runtime's start has failed
+            return
         listed = await self._containers.of_type("container")
         for entry in listed:
             if entry["State"] != "created":

@@ -9,6 +9,7 @@ import pytest
 
 from minik8s.images.errors import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.container import labels
+from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.criapi import (
@@ -25,8 +26,9 @@ from minik8s.kubelet.criapi import (
 from minik8s.kubelet.shutdown import standin
 from tests.disks import loop_device
 from tests.kubelet.cri import contract
-from tests.kubelet.cri.conftest import BUSYBOX, CONTAINERD, DOCKER, SECONDS, AnyNode
+from tests.kubelet.cri.conftest import BUSYBOX, CONTAINERD, DOCKER, RUNTIMES, SECONDS, AnyNode
 from tests.kubelet.cri.streams import collect, read_until
+from tests.waiting import eventually_async
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("busybox")]
 
@@ -54,6 +56,38 @@ async def test_restarted_kubelet_adopts_containers_without_restarting_them(node:
     assert (found.id, found.pod_sandbox_id, found.state) == (container, sandbox, ContainerState.RUNNING)
     assert found.annotations == {"io.kubernetes.container.restartCount": "2"}
     assert (await node.runtime.container_status(container)).started_at == before.started_at
+
+
+@pytest.mark.parametrize("engine", [RUNTIMES[1]], indirect=True)
+async def test_a_pod_runs_on_while_docker_fails_at_each_step_of_a_kubelets_start(node, monkeypatch):
+    sandbox = await node.sandbox()
+    container = await node.run(sandbox, "sleep 600")
+    failed = set()
+
+    def failing_once(method):
+        async def call(self, subject, *arguments, **options):
+            assert subject != "kill"
+            if (step := repr((subject, arguments, options))) not in failed:
+                failed.add(step)
+                raise RuntimeServiceError("the Docker engine does not answer")
+            return await method(self, subject, *arguments, **options)
+
+        return call
+
+    async def start():
+        await node.runtime.start()
+        return True
+
+    await node.runtime.close()
+    node.runtime = AnyNode.at(node.engine, node.root_dir, node.logs).runtime
+    with monkeypatch.context() as patch:
+        patch.setattr(Engine, "call", failing_once(Engine.call))
+        patch.setattr(Engine, "inspect", failing_once(Engine.inspect))
+        await eventually_async(start, "the runtime starts", ignoring=RuntimeServiceError)
+    assert repr((sandbox, (), {})) in failed
+    assert (await node.runtime.pod_sandbox_status(sandbox)).ips == ["10.98.3.2"]
+    assert await node.shell(container, "echo alive") == "alive"
+    assert sum(task.get_name() == "docker events" for task in asyncio.all_tasks()) == 1
 
 
 async def test_nodes_sharing_a_runtime_list_only_their_own_containers(node: AnyNode, tmp_path: Path) -> None:
