@@ -6,6 +6,7 @@ import asyncio
 import logging
 import os
 import secrets
+import select
 import time
 from pathlib import Path
 
@@ -44,6 +45,10 @@ class Sandboxes:
 
     def is_ready(self, sandbox: Sandbox) -> bool:
         """Return whether the sandbox is not stopped and its pause process is still the one that was started."""
+        if (pause := self._pauses.get(sandbox.id)) is not None:  # /proc cannot be read without a free descriptor
+            exits = select.poll()
+            exits.register(pause, select.POLLIN)
+            return not exits.poll(0)
         return (
             not sandbox.stopped
             and sandbox.boot_id == self._node.boot_id
