@@ -209,8 +209,11 @@ class NodeRegistration:
         """List the runtime's images. Docker's list is reused for a while, since the engine measures each image anew."""
         now = asyncio.get_running_loop().time()
         if self._version[0] != "docker" or now >= self._image_list_expiry:
-            self._image_list = await self._images.list_images()
-            self._image_list_expiry = now + _IMAGE_LIST_SECONDS
+            try:
+                self._image_list = await self._images.list_images()
+                self._image_list_expiry = now + _IMAGE_LIST_SECONDS
+            except RuntimeServiceError as error:  # the status is needed all the more, to say that the runtime is down
+                log.warning("cannot list the images for the node's status: %s", error)
         return self._image_list
 
     async def update_runtime_status(self) -> list[str]:

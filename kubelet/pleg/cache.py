@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 
 from minik8s.api.endedby import EndedBy
 from minik8s.images.errors import RuntimeServiceError
@@ -26,11 +27,14 @@ from minik8s.kubelet.criapi import (
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.metrics import operations
 from minik8s.kubelet.pleg import endings, termination
+from minik8s.util import retry
+from minik8s.util.backoff import Backoff
 from minik8s.util.retrylog import RetryLog
 
 log = logging.getLogger(__name__)
 
 RELIST_SECONDS = 30.0
+_FIRST_RELIST_RETRY = Backoff(0.2, cap=5.0)
 _LAST_OWN_EXIT_CODE = 128  # a higher one means that a signal ended the process
 _STATE_ORDER = {
     ContainerState.CREATED: 0,
@@ -197,6 +201,13 @@ class PLEG:
             await self._relist()
         finally:
             operations().relists.observe(time.perf_counter() - started)
+
+    async def first_relist(self) -> None:
+        """Relist until the runtime has answered in full. Before that, a running pod would seem to have been lost."""
+        retries = RetryLog(log)
+        await retry.on_error(
+            self.relist, RuntimeServiceError, partial(retries.failed, "first relist"), _FIRST_RELIST_RETRY
+        )
 
     async def _relist(self) -> None:
         sandboxes = {s.id: s for s in await self._runtime.list_pod_sandbox()}
