@@ -357,7 +357,7 @@ class Kubelet:
             self.volumes.keep_secrets_in_memory(self.options.runtime_endpoint, may_mount=may_mount)
         if self.layout.on_disk and self.layout.volume_owners.exists() and not has_one_id():
             await asyncio.to_thread(handover.hand_over, self.layout)
-        await self.cache.relist()
+        await self.cache.first_relist()
         runtime_name, _ = await self.runtime.version()
         dispatcher, housekeeping, shutdown_server = self._new_pod_sync(runtime_name)
         dispatcher.follow(self.static)

@@ -7,9 +7,11 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.meta import Object
+from minik8s.images.errors import RuntimeServiceError
 from minik8s.kubeclient.rest import MERGE_PATCH
 from minik8s.kubelet.criapi import ContainerState, SandboxState
 from minik8s.proxy.policies.gate import Gate
+from minik8s.util.backoff import Backoff
 from tests.kubelet.conftest import Node, condition, state
 
 pytestmark = pytest.mark.linux
@@ -632,3 +634,33 @@ async def test_containers_start_only_once_the_proxy_has_the_pods_address(
         await node.running("web")
     finally:
         gate.stop()
+
+
+async def test_a_runtime_that_fails_at_each_step_of_a_restart_ends_neither_a_pod_nor_the_kubelet(node, monkeypatch):
+    await node.start()
+    await node.api.resource("v1", "nodes").patch(node.name, {"spec": {"podCIDR": "10.9.0.0/24"}})
+    await node.create("once", restartPolicy="Never")
+    before = await node.running("once")
+    await node.kill()
+    steps = ("start", "list_pod_sandbox", "list_containers", "pod_sandbox_status", "container_status", "status")
+    pending = {*steps, "update_runtime_config", "list_images"}
+
+    def failing_once(name, method):
+        async def call(*arguments):
+            if name in pending:
+                pending.remove(name)
+                raise RuntimeServiceError("server is not initialized yet")
+            return await method(*arguments)
+
+        return call
+
+    for name in pending:
+        service = node.images if name == "list_images" else node.runtime
+        monkeypatch.setattr(service, name, failing_once(name, getattr(service, name)))
+    monkeypatch.setattr("minik8s.kubelet.pleg.cache._FIRST_RELIST_RETRY", Backoff(0))
+    await node.start()
+    await node.create("later")
+    await node.running("later")
+    assert pending == set()
+    assert (await node.get("once"))["status"] == before["status"]
+    assert node.runtime.asked("stop_container") == node.runtime.asked("stop_pod_sandbox") == []
