@@ -307,6 +307,12 @@ class Containers:
         if record.id not in self._node.records.containers:
             return
         self._node.records.refresh(record)
+        if record.state is ContainerState.RUNNING and (launched is None or launched.done()):
+            try:
+                self._connect_shim(record)  # a monitor that lives has only dropped us, because we had stopped reading
+                return
+            except ConnectionRefusedError, FileNotFoundError:
+                self._node.records.refresh(record)
         if record.state is not ContainerState.EXITED:
             self._record_lost_exit(record)
         if launched is not None and not launched.done():

@@ -4,7 +4,9 @@ cleans up.
 
 import asyncio
 import os
+import resource
 import signal
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -121,6 +123,36 @@ async def test_killing_the_monitor_kills_the_container_and_reports_its_exit(nati
         return start_time(pid) == 0
 
     await native.until(gone, "the container's process to be gone")
+
+
+async def test_a_container_runs_on_while_its_monitor_is_paused_or_drops_the_connection(native):
+    """A monitor drops a kubelet that has stopped reading."""
+    container = await native.run(await native.sandbox(), "sleep 600")
+    pid = native.runtime._node.records.containers[container].pid
+    monitor = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+    os.kill(monitor, signal.SIGSTOP)
+    try:
+        await next_kubelet(native)
+        assert (await native.runtime.container_status(container)).state is ContainerState.RUNNING
+    finally:
+        os.kill(monitor, signal.SIGCONT)
+    connection = native.runtime._containers._shims[container]
+    connection._socket.shutdown(socket.SHUT_WR)  # so that the monitor closes it
+    await connection.ended.wait()
+    assert await native.shell(container, "echo alive") == "alive"
+    await native.runtime.stop_container(container, 0)
+    assert (await native.ended(container)).message == ""
+
+
+async def test_a_sandbox_stays_ready_while_the_kubelet_can_open_no_file(native):
+    await native.sandbox()
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (1, limits[1]))
+    try:
+        [sandbox] = await native.runtime.list_pod_sandbox()
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+    assert sandbox.state is SandboxState.READY
 
 
 async def test_a_killed_spawner_is_replaced(native: Node) -> None:
