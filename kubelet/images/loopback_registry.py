@@ -7,7 +7,7 @@ the host's network; otherwise anyone who can create pods could probe the host's 
 import asyncio
 import os
 from collections.abc import Awaitable, Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Protocol, runtime_checkable
 
 from minik8s.images.errors import RuntimeServiceError
@@ -50,7 +50,11 @@ class LoopbackRegistryImages:
             return image_id
         reference = try_parse(image)
         if reference is not None and reference.registry in self._registries:
-            return await asyncio.to_thread(self._pull, image, auth)
+            wanted: Future[None] = Future()
+            try:
+                return await asyncio.to_thread(self._pull, image, auth, wanted)
+            finally:
+                wanted.cancel()
         if reference is None or not reference.local:
             return await self._images.pull_image(image, auth)
         try:
@@ -61,11 +65,23 @@ class LoopbackRegistryImages:
                 f"cluster's configuration, or bring the image with mk8s image pull {image}"
             ) from error
 
-    def _pull(self, image: str, auth: dict[str, str] | None) -> str:
-        """Pull an image from inside the host's network namespace. Call in a thread: it runs its own event loop."""
+    def _pull(self, image: str, auth: dict[str, str] | None, wanted: Future[None]) -> str:
+        """Pull an image from inside the host's network namespace, until ``wanted`` is cancelled.
+
+        Call in a thread: it runs its own event loop.
+        """
+
+        async def pull_while_wanted() -> str:
+            pulling = asyncio.ensure_future(self._images.pull_image(image, auth))
+            waiting = asyncio.wrap_future(wanted)
+            waiting.add_done_callback(lambda _: pulling.cancel())
+            try:
+                return await pulling
+            finally:
+                waiting.cancel()
 
         def pull() -> str:
-            return asyncio.run(self._images.pull_image(image, auth))
+            return asyncio.run(pull_while_wanted())
 
         if machine := netns.machine_network():
             # Without root no thread can enter that namespace, but a new one inherits it from the thread that starts it.

@@ -1,8 +1,11 @@
 """A registry at the machine's loopback, and a node with a network of its own."""
 
+import asyncio
 import os
+import threading
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,6 +16,7 @@ from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.criapi import ImageService
 from minik8s.kubelet.images.loopback_registry import LoopbackRegistryImages, around
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.root
 
@@ -45,6 +49,24 @@ async def test_listed_host_loopback_registry_is_reachable_from_the_node(machine:
         nearby = LoopbackRegistryImages(images, (f"localhost:{registry.port}",), machine)
         assert await nearby.pull_image(name) == image.config_digest
         assert await nearby.image_status(name)
+
+
+async def test_a_cancelled_pull_stops_in_its_thread(machine):
+    begun, stopped = threading.Event(), threading.Event()
+
+    async def pull_slowly(image, auth):
+        begun.set()
+        try:
+            await asyncio.sleep(100)
+        except asyncio.CancelledError:
+            stopped.set()
+            raise
+
+    images = LoopbackRegistryImages(SimpleNamespace(pull_image=pull_slowly), ("localhost:5001",), machine)
+    pull = asyncio.create_task(images.pull_image("localhost:5001/slow:1"))
+    await eventually_async(begun.is_set, "the pull begins")
+    pull.cancel()
+    await eventually_async(stopped.is_set, "the pull stops")
 
 
 def test_image_service_is_not_wrapped_when_the_node_shares_the_host_network(images: ImageService) -> None:
