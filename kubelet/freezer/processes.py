@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.images.errors import RuntimeServiceError
+from minik8s.kubelet.cri.shim.processes import live_thread
 from minik8s.util import wait
 
 #: A process stops only when its system call has ended, which on a slow disk may be a long fsync.
@@ -77,7 +78,7 @@ def _members(namespaces: Collection[str]) -> list[_Process]:
 
 def _namespace(pid: int) -> str:
     try:
-        return os.readlink(f"/proc/{pid}/ns/mnt")
+        return os.readlink(f"/proc/{live_thread(pid)}/ns/mnt")
     except OSError:  # it has exited, or is another user's
         return ""
 

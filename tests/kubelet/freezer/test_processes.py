@@ -59,3 +59,14 @@ def test_all_processes_stop_and_only_those_continue_that_were_running():
 def test_a_process_in_our_own_namespace_is_no_container():
     with pytest.raises(RuntimeServiceError, match="cannot be told from the machine's"):
         processes.namespace_of(os.getpid())
+
+
+@pytest.mark.root
+def test_a_process_whose_first_thread_has_exited_has_its_namespace():
+    program = "import ctypes, threading; threading.Thread(target=input).start(); ctypes.CDLL(None).pthread_exit(None)"
+    with subprocess.Popen(["unshare", "--mount", sys.executable, "-c", program], stdin=subprocess.PIPE) as process:
+        try:
+            eventually(lambda: not os.path.exists(f"/proc/{process.pid}/ns/mnt"), "the first thread has exited")
+            assert processes.namespace_of(process.pid).startswith("mnt:")
+        finally:
+            process.kill()
