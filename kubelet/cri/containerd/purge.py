@@ -1,7 +1,8 @@
 """Cleans up after a cluster's containerd has exited, for ``mk8s down``.
 
 Images and container metadata stay in its ``root`` directory, so a restarted kubelet finds its pods exited, as after
-a reboot. The processes in the node's cgroup are killed, then the shims; their mounts and sockets are removed.
+a reboot. The processes in the node's cgroup are killed, then the shims; their mounts and sockets are removed,
+and runc's records of them.
 """
 
 import glob
@@ -20,6 +21,8 @@ from minik8s.util.host.system import mount_points
 from minik8s.util.linux.privileges import other_users
 
 _SECONDS = 30.0
+#: Where runc keeps each container's state, for every containerd of the machine.
+_RUNC_STATE = Path("/run/containerd/runc/k8s.io")
 
 
 def shims(places: ContainerdPaths) -> set[int]:
@@ -72,6 +75,8 @@ def purge(root_dir: str, home: Path) -> list[str]:
             Path(address.read_text().removeprefix("unix://")).unlink(missing_ok=True)
         except FileNotFoundError:
             continue
+    for bundle in paths.state.glob("io.containerd.runtime.v2.task/k8s.io/*"):
+        trees.remove(_RUNC_STATE / bundle.name, ignore_errors=True)
     for mount in reversed(_mounts(paths.state)):
         try:
             syscalls.umount(mount)
