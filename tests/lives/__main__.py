@@ -6,7 +6,6 @@ import dataclasses
 import json
 import os
 import shlex
-import shutil
 import signal
 import subprocess
 import sys
@@ -125,9 +124,7 @@ class Run:
             with self.file.open("a") as file:
                 file.write(json.dumps(dataclasses.asdict(result)) + "\n")
             print(f"{name}: {result.outcome}, {result.cpu:.0f} s of CPU in {result.wall:.0f} s: {life}", flush=True)
-            if result.outcome == "passed":
-                shutil.rmtree(result.folder)
-            else:
+            if result.outcome != "passed":
                 print(describe(result), flush=True)
             if result.outcome == "failed" and self.options.shrink:
                 print(f"{name}, shortened:\n{describe(self._shrunk(life, result))}", flush=True)

@@ -6,7 +6,7 @@ from typing import NamedTuple
 #: After a colon or "run", a command reaches to the end of its clause. Inside a sentence, only its flags belong to it.
 _COMMAND = re.compile(
     r"(?P<lead>: +|\brun )?(?P<variable>MK8S_HOME=(?:'[^']*'|\"[^\"]*\"|\S)+ )?(?<![.\w-])(?:/\S+/)?mk8s "
-    r"(?(lead)(?P<clause>[a-z].*?)(?=$|[;,)]|\. | (?:and|or|on|there|again|first|to) )"
+    r"(?(lead)(?P<clause>[a-z].*?)(?=$|[;,)]|\. | (?:and|or|on|there|again|first|to|with) )"
     r"|(?P<flags>(?:up|upgrade)(?: --[a-z-]+ [\w./-]*\w)*))",
     re.MULTILINE,
 )

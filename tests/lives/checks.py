@@ -23,8 +23,9 @@ _SYSTEM_STATE = """
 ip -o link | cut -d: -f2; ip -br -4 address; ip -4 route; ip rule; nft list tables | grep -vE ' (filter|nat|mangle|raw)$' || true
 for save in iptables-save ip6tables-save; do $save | grep -v -e '^[#*]' -e '^COMMIT' -e '^:[A-Z]* ACCEPT' || true; done
 findmnt --raw --noheadings --output TARGET
-find /run /dev/shm /var/tmp /tmp -path /tmp/life -prune -o -xdev ! -type d ! -name '*lock' ! -path '/run/mount/*' -print
+find /run /dev/shm /var/tmp /tmp '(' -path /tmp/life -o -path /run/docker ')' -prune -o -xdev ! -type d ! -name '*lock' ! -path '/run/mount/*' -print
 find /sys/fs/cgroup -mindepth 3 -type d
+[ ! -e /run/docker.sock ] || curl --silent --unix-socket /run/docker.sock 'localhost/containers/json?all=1'
 """
 #: What a home holds without a cluster: the record of having had one, and discovery as kubectl caches it.
 _LASTING_FILES = re.compile(r"\.kube/cache/.*|\.mk8s/\.homes|\.local/share/mk8s/images/.*lock")
@@ -89,7 +90,7 @@ def context_works(kubeconfig, context, cluster, guarantee):
     """Check that a context of the user's kubeconfig leads to the cluster, unless a purge has removed it."""
     if f"contexts/{context}" in kubeconfig_entries(kubeconfig):
         api = Client(kubeconfig.read_text(), context)
-        texts = soon(lambda: application.read_texts(api), guarantee, f"the user's context {context} works", 10)
+        (texts,) = soon(lambda: [application.read_texts(api)], guarantee, f"the user's context {context} works", 10)
         require_equal(texts, cluster.state.objects.texts, guarantee, f"the context {context} shows other objects")
 
 

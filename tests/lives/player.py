@@ -183,7 +183,7 @@ class Player:
         self.result.commands[index] += f"  # exit {done.code}" if done.code else ""
         require("Traceback (most recent call last)" not in done.output, ADVICE, f"a traceback is no advice: {done}")
         for line in done.output.splitlines():
-            if "to delete it:" in line:
+            if "to delete it:" in line and "--purge" in line:
                 self.set_aside += [(machine, each) for each in advice.commands(line)]
         return done
 
@@ -218,13 +218,15 @@ class Player:
         message = done.output[max(done.output.find("error:"), 0) :] if done.code else ""
         for source in (lambda: message, lambda: self._problems_of_what_runs(machine)):
             if remedy := advice.remedy(text := source()):
+                failed = done.command.removeprefix("mk8s ")
+                is_the_same = remedy.is_repetition and find(remedy.arguments.split())[0] == find(failed.split())[0]
+                if is_the_same and "with the same" in text:  # flags, or token
+                    remedy = remedy._replace(arguments=failed)
                 followed = self.follow(remedy, machine)
                 if followed.code:
                     raise Late(ADVICE, f"{done}\nThe advice was: {text.strip()}\nBut {followed}")
                 output += followed.output
-                is_finished |= (
-                    remedy.is_repetition and find(remedy.arguments.split())[0] == find(done.command.split()[1:])[0]
-                )
+                is_finished |= is_the_same
         return output, is_finished
 
     def _problems_of_what_runs(self, machine):
