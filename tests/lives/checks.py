@@ -22,8 +22,9 @@ PRIVATE = "the user's private text"
 _SYSTEM_STATE = """
 ip -o link | cut -d: -f2; ip -br -4 address; ip -4 route; ip rule; nft list tables | grep -vE ' (filter|nat|mangle|raw)$' || true
 for save in iptables-save ip6tables-save; do $save | grep -v -e '^[#*]' -e '^COMMIT' -e '^:[A-Z]* ACCEPT' || true; done
-findmnt --raw --noheadings --output TARGET
-find /run /dev/shm /var/tmp /tmp '(' -path /tmp/life -o -path /run/docker ')' -prune -o -xdev ! -type d ! -name '*lock' ! -path '/run/mount/*' -print
+findmnt --raw --noheadings --output TARGET | grep -E '^/(tmp|var/tmp|run|dev/shm)/'
+find /run /dev/shm /var/tmp /tmp '(' -path /tmp/life -o -path /run/docker ')' -prune -o \\
+    -xdev ! -type d ! -name '*lock' ! -path '/run/mount/*' -print
 find /sys/fs/cgroup -mindepth 3 -type d
 [ ! -e /run/docker.sock ] || curl --silent --unix-socket /run/docker.sock 'localhost/containers/json?all=1'
 """

@@ -35,6 +35,10 @@ def _own_files(needed):
     """Cover the scratch directories and /etc. The ``needed`` paths stay, and every user can reach them."""
     descriptors = {path: os.open(path, os.O_PATH) for path in needed}
     closed = {Path(*path.parts[:2]) for path in needed if any(not up.stat().st_mode & 1 for up in path.parents)}
+    for point in reversed(sh("findmnt --list --noheadings --output TARGET").splitlines()):
+        is_needed = any(path.is_relative_to(point) for path in needed)
+        if point.startswith(tuple(f"{folder}/" for folder in _SCRATCH)) and not is_needed:
+            subprocess.run(["umount", "--lazy", point], capture_output=True)  # another program's, which may be gone
     for folder in {*map(Path, _SCRATCH), *closed}:
         sh(f"mount -t tmpfs -o mode=1777 tmpfs {folder}")
     for path, descriptor in sorted(descriptors.items()):

@@ -61,6 +61,7 @@ class Player:
         self._users_files = {}
         self._commands_until_fault = -1
         self._may_abandon = False
+        self._was_told_to_stop = False
         self._fingerprints = {}
 
     # -- what operations call --
@@ -144,6 +145,9 @@ class Player:
             if again.code:
                 raise Late(ADVICE, f"{done}\nOnce the fault was over, {again}")
             output += again.output
+        if self._was_told_to_stop and find(arguments.split())[0] != "down":
+            self.mk8s("up", machine)
+        self._was_told_to_stop = False
         return done.output + output
 
     def follow(self, remedy, machine=None):
@@ -220,13 +224,14 @@ class Player:
             if remedy := advice.remedy(text := source()):
                 failed = done.command.removeprefix("mk8s ")
                 is_the_same = remedy.is_repetition and find(remedy.arguments.split())[0] == find(failed.split())[0]
-                if is_the_same and "with the same" in text:  # flags, or token
+                if is_the_same and ("with the same flags" in text or "FILE" in remedy.arguments):
                     remedy = remedy._replace(arguments=failed)
                 followed = self.follow(remedy, machine)
                 if followed.code:
                     raise Late(ADVICE, f"{done}\nThe advice was: {text.strip()}\nBut {followed}")
                 output += followed.output
                 is_finished |= is_the_same
+                self._was_told_to_stop |= remedy.arguments.startswith("down")
         return output, is_finished
 
     def _problems_of_what_runs(self, machine):
