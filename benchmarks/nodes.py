@@ -28,6 +28,7 @@ from typing import Any
 
 from minik8s.api.proxymodes import KERNEL_MODES
 from minik8s.cluster.state import pidfile
+from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient import Client, Config
 from minik8s.testing import Cluster
 from minik8s.util.linux import netns
@@ -173,12 +174,12 @@ def _wait_until_reachable(cluster: Cluster, ip: str) -> None:
 
 def _namespace(cluster: Cluster, node: str) -> str:
     assert cluster.own
-    return cluster.own.spec.namespace(node)
+    return Spec.load(cluster.home).namespace(node)
 
 
 def _address(cluster: Cluster, node: str) -> str:
     assert cluster.own
-    return cluster.own.spec.node_address(node)
+    return Spec.load(cluster.home).node_address(node)
 
 
 def _run_on_node(cluster: Cluster, node: str, *command: str) -> str:

@@ -5,7 +5,7 @@ import io
 import os
 import sys
 
-from minik8s import USE_WSL
+from minik8s import RUNS_CLUSTERS, USE_WSL
 from minik8s.cli.registry import find
 from minik8s.cli.root import run
 
@@ -35,10 +35,25 @@ def _drop_unwritable_output() -> None:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
+def _hand_over(arguments: list[str]) -> None:
+    """Run the command on Python 3.14 instead. Returns only if that cannot be had, after saying why."""
+    from minik8s.installer import program
+
+    try:
+        program.hand_over(arguments)
+    except program.InstallationError as error:
+        print(f"error: {error}", file=sys.stderr)
+    except KeyboardInterrupt:
+        raise SystemExit(130) from None
+
+
 def main(argv: list[str] | None = None) -> int:
     """Run a command line, by default this process's, and return its exit code."""
     if sys.platform == "win32":
         print(f"error: {USE_WSL}", file=sys.stderr)
+        return 1
+    if not RUNS_CLUSTERS:
+        _hand_over(sys.argv[1:] if argv is None else argv)
         return 1
     if argv is None:
         _use_utf8()

@@ -18,6 +18,8 @@ from importlib.machinery import SOURCE_SUFFIXES, FileFinder, ModuleSpec, SourceF
 TOP_LEVEL = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "proxy", "scheduler")
 #: What the command line and the fixtures say on Windows, where no other module can be imported.
 USE_WSL = "minik8s does not run on Windows itself: install WSL 2 (wsl --install), and use minik8s inside it"
+#: Whether this Python has wheels of all that a cluster needs. See :mod:`minik8s.installer.program`.
+RUNS_CLUSTERS = sys.version_info < (3, 15)
 
 
 class _CheckoutFinder(FileFinder):
@@ -33,3 +35,19 @@ class _CheckoutFinder(FileFinder):
 if not os.path.isdir(os.path.join(__path__[0], TOP_LEVEL[0])):
     __path__.append(os.path.dirname(__path__[0]))
     sys.path_importer_cache[__path__[-1]] = _CheckoutFinder(__path__[-1], (SourceFileLoader, SOURCE_SUFFIXES))
+
+
+def require_python_3_14(feature: str, lacking: str = "") -> None:
+    """Raise ImportError on 3.15, for code that runs in the user's process and needs what pip has left out there.
+
+    If it is only ``lacking`` one package, and the user has installed that, it runs.
+    """
+    if RUNS_CLUSTERS:
+        return
+    from importlib.util import find_spec  # noqa: PLC0415
+
+    if not (lacking and find_spec(lacking)):
+        other_way = f", or `pip install {lacking}` (on Linux, that needs glibc 2.39)" if lacking else ""
+        raise ImportError(
+            f"{feature} runs in your own process, so it needs minik8s installed on Python 3.14{other_way}"
+        )

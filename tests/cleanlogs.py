@@ -13,6 +13,7 @@ from collections import defaultdict
 
 import pytest
 
+from minik8s.cluster.state.spec import Spec
 from minik8s.testing.plugin import uses_cluster_fixture
 
 #: The tests that break a cluster, or feed it what it must log as an error, without one of the methods below.
@@ -83,7 +84,7 @@ def finish(home):
 def _check_new_lines(cluster):
     lengths = _lengths_read.setdefault(cluster, defaultdict(int))
     logs = {file.stem: file.read_bytes() for file in cluster.home.logs.glob("*.log")}
-    if cluster.own.spec.config.layout:  # its control plane runs in pods
+    if Spec.load(cluster.home).config.layout:  # its control plane runs in pods
         logs |= {name: cluster.log_file(name).read_bytes() for name in cluster.components if name not in logs}
     for name, content in logs.items():
         check(name, content[lengths[name] :].decode(errors="replace"))
@@ -103,7 +104,7 @@ def pytest_runtest_call(item):
     cluster = item.funcargs.get("cluster") if uses_cluster_fixture(item) else None
     if not getattr(cluster, "own", None):
         return (yield)
-    if item.nodeid.startswith(_FAULT_TESTS) or cluster.own.spec.config.fault_injection:
+    if item.nodeid.startswith(_FAULT_TESTS) or Spec.load(cluster.home).config.fault_injection:
         _disturbed.add(cluster)
     with pytest.MonkeyPatch.context() as patch:
         for name in _FAULT_METHODS:

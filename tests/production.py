@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES
+from minik8s.kubeclient.config.environment import OTHER_CLUSTER_VARIABLES
 from minik8s.util.host import roots
 
 _server: pytest.StashKey[RecordingServer] = pytest.StashKey()

@@ -17,6 +17,8 @@ import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
+import psutil
+
 from minik8s.checkout import ROOT
 from tests.docs.output import examples
 from tests.production import recording_server
@@ -80,6 +82,15 @@ class User:
         return output.decode(errors="replace")
 
 
+def _end_compiler(home: Path) -> None:
+    """Kill the user's background compiler, which would go on writing into a home that is being removed."""
+    for process in psutil.process_iter(["cmdline"]):
+        words = process.info["cmdline"] or []
+        if any(word.startswith(f"{home}/") and word.endswith("installer/bytecode.py") for word in words):
+            with contextlib.suppress(psutil.NoSuchProcess):
+                process.kill()
+
+
 @contextlib.contextmanager
 def new_user() -> Iterator[User]:
     """Yield a user with a clone and the pinned kubectl, and remove both afterwards."""
@@ -93,6 +104,7 @@ def new_user() -> Iterator[User]:
             shutil.copy(prerequisites.TOOLS / "kubectl", user.home / ".local/bin")
             yield user
         finally:
+            _end_compiler(user.home)
             subprocess.run(["userdel", "--force", user.name], check=True)
 
 

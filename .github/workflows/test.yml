@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [user, checks, root, components, clusters, compose, journey]
+        step: [user, pip, checks, root, components, clusters, compose, journey]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:

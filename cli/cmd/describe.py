@@ -11,7 +11,7 @@ from minik8s.cli.command import declare
 from minik8s.cli.describers import describer_of
 from minik8s.cli.describers.writer import PrefixWriter
 from minik8s.cli.flaggroups import AllNamespacesFlags, ChunkFlags, FilenameFlags, SelectorFlags
-from minik8s.cli.resource import builder
+from minik8s.cli.resource import builder, objectevents
 from minik8s.cli.resource.related import list_related
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
@@ -80,12 +80,6 @@ async def describe_object(session: Session, item: builder.Info, *, show_events: 
 
 async def events_about(session: Session, obj: dict[str, Any]) -> list[dict[str, Any]]:
     """Return the events whose involvedObject is this object, oldest first."""
-    meta = obj["metadata"]
-    fields = {"involvedObject.name": meta["name"], "involvedObject.kind": obj["kind"]}
-    if meta.get("namespace"):
-        fields["involvedObject.namespace"] = meta["namespace"]
-    if meta.get("uid") and obj["kind"] != "Node":  # kubelets put the node's name in the uid field
-        fields["involvedObject.uid"] = meta["uid"]
-    selector = ",".join(f"{k}={v}" for k, v in fields.items())
-    listed = await list_related(session, "v1", "events", meta.get("namespace"), field_selector=selector)
-    return sorted(listed, key=lambda event: event.get("lastTimestamp") or event.get("eventTime") or "")
+    namespace = obj["metadata"].get("namespace")
+    listed = await list_related(session, "v1", "events", namespace, field_selector=objectevents.selector(obj))
+    return objectevents.oldest_first(listed)

@@ -1,11 +1,9 @@
 """``mk8s wait``: waits for a condition, a JSONPath value, creation or deletion. Upstream: ``kubectl/pkg/cmd/wait``."""
 
 import contextlib
-import re
 import time
 from collections.abc import AsyncIterator
 
-from minik8s.apimachinery.jsonpath import IndexOutOfBounds, JSONPath, JSONPathError, show
 from minik8s.apimachinery.meta import Object
 from minik8s.cli import flags
 from minik8s.cli.command import declare
@@ -21,52 +19,10 @@ from minik8s.cli.flaggroups import (
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, watching, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
+from minik8s.cli.resource.waitcondition import WaitCondition
 from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import ApiError
-
-
-class WaitCondition:
-    """A parsed ``--for`` value. ``reached(object)`` returns whether the object satisfies it."""
-
-    def __init__(self, text: str) -> None:
-        kind, _, argument = text.partition("=")
-        self.kind = kind.lower()
-        self._value = ""
-        if self.kind == "condition":
-            self._name, _, value = argument.partition("=")
-            self._value = value or "True"
-        elif self.kind == "jsonpath":
-            # The value follows the first = that is not part of a filter's comparison.
-            value_start = re.search(r"(?<![=!<>])=(?!=)", argument)
-            closing = argument.rfind("}") + 1 or (value_start.start() if value_start else len(argument))
-            try:
-                self._path = JSONPath.relaxed(argument[:closing].lstrip("'\""))
-            except JSONPathError as error:
-                raise CliError(f"--for {text}: {error}") from None
-            self._value = argument[closing:].lstrip("'\"").removeprefix("=").strip("'\"")
-        elif self.kind not in ("delete", "create"):
-            raise CliError(f'unrecognized condition: "{text}"')
-
-    def reached(self, obj: Object) -> bool:
-        if self.kind == "condition":
-            conditions = (obj.get("status") or {}).get("conditions") or []
-            generation = obj["metadata"].get("generation", 0)
-            return any(
-                condition["type"].lower() == self._name.lower()
-                and condition["status"].lower() == self._value.lower()
-                and condition.get("observedGeneration", generation) >= generation
-                for condition in conditions
-            )
-        if self.kind == "jsonpath":
-            try:
-                values = self._path.values(obj, missing_ok=True)
-            except IndexOutOfBounds:  # the list may still grow
-                return False
-            except JSONPathError as error:
-                raise CliError(f"--for jsonpath={self._path.template}: {error}") from None
-            return bool(values) and (not self._value or [show(value) for value in values] == [self._value])
-        return True
 
 
 class WaitOptions(

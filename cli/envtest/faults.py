@@ -15,8 +15,8 @@ import tempfile
 import time
 from collections.abc import Sequence
 
+from minik8s.api import faultlog
 from minik8s.cli.local import temporary as foreground
-from minik8s.cluster.operations import apifaults
 
 
 def main(argv: Sequence[str]) -> int:
@@ -34,8 +34,8 @@ def main(argv: Sequence[str]) -> int:
         code = foreground.run(command, dict(os.environ))
         entries = [json.loads(line) for line in injected if line.endswith("\n")]
 
-    faults = [apifaults.InjectedFault(*(entry[key] for key in apifaults.InjectedFault._fields)) for entry in entries]
-    summary = apifaults.summarize(faults, len(faults), int(settings["seed"]))
+    faults = [faultlog.InjectedFault(*(entry[key] for key in faultlog.InjectedFault._fields)) for entry in entries]
+    summary = faultlog.summarize(faults, len(faults), int(settings["seed"]))
     repeat_hint = f"To repeat: mk8s envtest --faults={settings['seed']} {repeat}".rstrip()
     try:
         with open(log, "a") as file:

@@ -11,11 +11,11 @@ from typing import Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.state import target
-from minik8s.cluster.state.environment import kubeconfig_of
 from minik8s.cluster.state.home import Home, root
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Compose
 from minik8s.kubeclient.config import kubeconfigfile
+from minik8s.kubeclient.config.environment import kubeconfig_of
 from minik8s.util.formats import yamlwriter
 from minik8s.util.host import userfile
 

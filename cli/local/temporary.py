@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 
+from minik8s.api import faultlog
 from minik8s.cli import flags
 from minik8s.cli.command import declare_local
 from minik8s.cli.local import apparmor, faultflags, up_config
@@ -20,7 +21,7 @@ from minik8s.cluster.operations import apifaults
 from minik8s.cluster.operations.lifecycle import temporary
 from minik8s.cluster.operations.lifecycle.up import Result
 from minik8s.cluster.progress import Progress
-from minik8s.cluster.state.environment import isolated
+from minik8s.kubeclient.config.environment import isolated
 from minik8s.kubeclient.transport.wire import TransportError
 
 #: The signals that are forwarded to the command.
@@ -99,7 +100,7 @@ def _run_with_faults(
     except TransportError as error:
         lines = [f"the log of faults cannot be read: {error}"]
     else:
-        lines = [apifaults.summarize(faults, sum(status["injected"] for status in statuses), seed)]
+        lines = [faultlog.summarize(faults, sum(status["injected"] for status in statuses), seed)]
         if not faults:
             lines.append(_explain_no_faults(sum(status["requests"] for status in statuses), spared))
         elif code:

@@ -14,7 +14,7 @@ async def list_related(
     session: Session, api_version: str, plural: str, namespace: str | None = None, **selectors: Any
 ) -> list[Object]:
     """List a built-in resource in pages of ``--chunk-size``, without discovery."""
-    options = getattr(session, "options", None)  # minik8s.testing's session is only a client
+    options = session.options
     if not (isinstance(options, ChunkFlags) and options.chunk_size):
         client = session.client.resource(api_version, plural)
         return (await client.list(namespace, **selectors))["items"]

@@ -10,9 +10,9 @@ from pathlib import Path
 from minik8s.cli.flaggroups import GlobalOptions
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import target_of
-from minik8s.cluster.state.environment import refusing_kubeconfig
 from minik8s.cluster.state.home import write
 from minik8s.cluster.state.target import Target
+from minik8s.kubeclient.config.environment import refusing_kubeconfig
 from minik8s.util.host import roots
 
 

@@ -59,17 +59,17 @@ def server_error_hint(error: Any) -> str:
 
 def disk_hint() -> str:
     """Return a line to append to a server's failure if the local clusters' disk is full, else an empty string."""
-    from minik8s.cluster.state import disk  # noqa: PLC0415
+    from minik8s.util.host import statedisk  # noqa: PLC0415
 
-    return disk.hint()
+    return statedisk.hint()
 
 
 def write_error(path: object, error: OSError) -> CliError:
     """Return the error for a file that could not be written. For a full disk it names the disk and the remedy."""
-    from minik8s.cluster.state import disk  # noqa: PLC0415
+    from minik8s.util.host import statedisk  # noqa: PLC0415
 
     error.filename = str(path)
-    reason = disk.explain(error) if disk.is_no_space(error) else str(error.strerror).lower()
+    reason = statedisk.explain(error) if statedisk.is_no_space(error) else str(error.strerror).lower()
     return CliError(f"cannot write {path}: {reason}")
 
 

@@ -16,6 +16,6 @@ imports only those before it:
 :mod:`.progress` and :mod:`.deadline` serve every long wait.
 """
 
+from minik8s.util.errors import ClusterError
 
-class ClusterError(Exception):
-    """An error to show to the user: the message says what failed and how to fix it."""
+__all__ = ["ClusterError"]

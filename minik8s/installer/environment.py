@@ -1,6 +1,7 @@
 """Installs the lock file's packages with uv, and then writes the stamps by which ``./mk8s`` knows that it is done."""
 
 import configparser
+import contextlib
 import fcntl
 import os
 import re
@@ -11,6 +12,7 @@ import subprocess
 import sys
 import sysconfig
 import zipfile
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from venv import EnvBuilder
@@ -29,13 +31,7 @@ def main(root: str, venv: str, extra: str) -> int:
     os.umask(0o022)  # others may run this checkout too, after sudo has installed into it
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        os.makedirs(venv, exist_ok=True)
-        with open(f"{venv}/.installing", "w") as mutex:  # not ".lock", which uv waits for
-            try:
-                fcntl.flock(mutex, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                print(f"mk8s: waiting for another call, which is installing into {venv}")
-                fcntl.flock(mutex, fcntl.LOCK_EX)
+        with exclusive(Path(venv)):
             _update(Path(root), Path(venv), extra)
     except KeyboardInterrupt:
         print("mk8s: interrupted; the next call finishes the installation")
@@ -44,6 +40,19 @@ def main(root: str, venv: str, extra: str) -> int:
         print(f"error: {error}")
         return 1
     return 0
+
+
+@contextlib.contextmanager
+def exclusive(folder: Path) -> Iterator[None]:
+    """Create a folder, and keep other installers out of it during the block."""
+    folder.mkdir(parents=True, exist_ok=True)
+    with open(folder / ".installing", "w") as mutex:  # not ".lock", which uv waits for
+        try:
+            fcntl.flock(mutex, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            print(f"mk8s: waiting for another call, which is installing into {folder}")
+            fcntl.flock(mutex, fcntl.LOCK_EX)
+        yield
 
 
 def run_uv(root: str, venv: str, *arguments: str) -> int:
@@ -86,22 +95,17 @@ def _update(root: Path, venv: Path, extra: str) -> None:
 
 def _install(root: Path, venv: Path, packages: Path, pins: list[str], *, is_dev: bool) -> None:
     index = Index(venv)
-    if os.access(root, os.W_OK):
-        _compile(venv, [root / name for name in ("minik8s", *TOP_LEVEL)])
-    needs_descriptions = not (is_dev or descriptions.is_installed(venv))  # the development tools include them
-    wheel = needs_descriptions and ThreadPoolExecutor().submit(index.download, _pin(root, "dev", descriptions.PACKAGE))
-    command = [find_uv(root, venv, index), "pip", "install", "--quiet", "--project=/", f"--python={venv}/bin/python"]
-    command += ["--no-deps", "--verify-hashes", "--requirement=-", *["--no-index"] * index.is_off]
-    unfinished = venv / ".unfinished"  # a killed uv may leave a package's metadata without all its files
-    command += ["--reinstall"] * unfinished.exists()
-    unfinished.touch()
-    code = subprocess.run(command, input="\n".join(pins), text=True, check=False).returncode
-    if code == 0 or (code > 0 and "--reinstall" not in command):
-        unfinished.unlink()
-    if code:
-        raise OSError(f"uv could not install the files of {lock.FILE} (exit code {code}). {_OTHER_WAY}")
-    if not is_dev:  # most of its thousands of modules are never imported
-        _compile(venv, [packages])
+    folders = own_folders(root) + [packages] * (not is_dev)  # most modules of the development tools are never imported
+    with compiling(venv, root, folders):
+        needs_descriptions = not (is_dev or descriptions.is_installed(venv))  # the development tools include them
+        pin = _pin(root, "dev", descriptions.PACKAGE)
+        wheel = needs_descriptions and ThreadPoolExecutor().submit(index.download, pin)
+        try:
+            uv = find_uv(root, venv, index)
+        except LookupError as error:
+            raise LookupError(f"{error}. Or put uv on the PATH. {_OTHER_WAY}") from None
+        if code := install_packages(uv, venv, index, pins).returncode:
+            raise OSError(f"uv could not install the files of {lock.FILE} (exit code {code}). {_OTHER_WAY}")
     try:
         if wheel:
             descriptions.install_from_wheel(wheel.result(), venv)
@@ -109,16 +113,31 @@ def _install(root: Path, venv: Path, packages: Path, pins: list[str], *, is_dev:
         print(f"mk8s: explain has no descriptions: {error}; retry: {venv}/bin/python -m {descriptions.__name__}")
 
 
+def install_packages(
+    uv: str, venv: Path, index: Index, pins: list[str], stderr: int | None = None
+) -> subprocess.CompletedProcess[str]:
+    """Have uv install exactly these lines of the lock file."""
+    command = [uv, "pip", "install", "--quiet", "--project=/", f"--python={venv}/bin/python"]
+    command += ["--no-deps", "--verify-hashes", "--requirement=-", *["--no-index"] * index.is_off]
+    unfinished = venv / ".unfinished"  # a killed uv may leave a package's metadata without all its files
+    command += ["--reinstall"] * unfinished.exists()
+    unfinished.touch()
+    result = subprocess.run(command, input="\n".join(pins), stderr=stderr, text=True, check=False)
+    if result.returncode == 0 or (result.returncode > 0 and "--reinstall" not in command):
+        unfinished.unlink()
+    return result
+
+
 def find_uv(root: Path, venv: Path, index: Index) -> str:
-    """Return the path of a recent uv: the one on the PATH, or the environment's, which the first call downloads."""
+    """Return the path of a recent uv: the one on the PATH, or the environment's, which the first call downloads.
+
+    Raises LookupError if that fails.
+    """
     own = venv / "share/minik8s/uv"
     for path in filter(None, (shutil.which("uv"), str(own))):
         if _version(path) >= [0, 13]:
             return path
-    try:
-        wheel = zipfile.ZipFile(index.download(_pin(root, "uv", "uv")))
-    except LookupError as error:
-        raise LookupError(f"{error}. Or put uv on the PATH. {_OTHER_WAY}") from None
+    wheel = zipfile.ZipFile(index.download(_pin(root, "uv", "uv")))
     own.parent.mkdir(parents=True, exist_ok=True)
     own.write_bytes(wheel.read(next(name for name in wheel.namelist() if name.endswith("/scripts/uv"))))
     own.chmod(0o755)
@@ -135,8 +154,26 @@ def _version(program: str | Path) -> list[int]:
     return [] if code else [int(number) for number in re.findall(r"\d+", output)]
 
 
-def _compile(venv: Path, folders: list[Path]) -> None:
-    """Compile in the background, because many images forbid Python to write bytecode later."""
-    command = [f"{venv}/bin/python", "-I", "-m", "compileall", "-x", "/site-packages/pip/", *map(str, folders)]
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    os.setpriority(os.PRIO_PROCESS, process.pid, min(os.getpriority(os.PRIO_PROCESS, 0) + 10, 19))
+def own_folders(root: Path) -> list[Path]:
+    """Return the folders of a checkout's source, if bytecode can be written there."""
+    return [root / name for name in ("minik8s", *TOP_LEVEL)] if os.access(root, os.W_OK) else []
+
+
+@contextlib.contextmanager
+def compiling(venv: Path, parent: Path, folders: list[Path]) -> Iterator[subprocess.Popen[bytes]]:
+    """Run :mod:`.bytecode` in the background, while the block installs the packages and, if it does, afterwards."""
+    script = Path(__file__).with_name("bytecode.py")
+    process = subprocess.Popen(
+        [venv / "bin/python", "-I", script, parent, *folders],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
+    assert process.stdin
+    with process.stdin:
+        try:
+            os.setpriority(os.PRIO_PROCESS, process.pid, min(os.getpriority(os.PRIO_PROCESS, 0) + 10, 19))
+            yield process
+        except BaseException:
+            process.kill()
+            raise

@@ -8,6 +8,8 @@ and the credentials, and :mod:`.transport` carries the requests.
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from minik8s import require_python_3_14
+
 if TYPE_CHECKING:
     from minik8s.kubeclient.config.kubeconfig import Config
     from minik8s.kubeclient.config.kubeconfigfile import ConfigError
@@ -41,6 +43,8 @@ def __getattr__(name: str) -> Any:
     if name not in _EXPORTS:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     module = _EXPORTS[name]
+    if module == "informer":
+        require_python_3_14(name, "orjson")
     value = getattr(import_module(f"{__name__}.{module}"), name)
     globals()[name] = value
     return value

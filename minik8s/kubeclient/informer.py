@@ -143,7 +143,7 @@ class Reflector(abc.ABC, Generic[ObjectT]):
 
     async def _relist(self) -> None:
         # Not resourceVersion=0: a server ignores the limit with that, and decoding one large response blocks the loop.
-        # orjson also decodes the watch, so a cached object is the same whichever way it came.
+        # orjson shares the keys of all objects, which keeps the cache small. It also decodes the watch.
         objects: dict[str, ObjectT] = {}
         continue_token = ""
         while True:
@@ -168,7 +168,11 @@ class Reflector(abc.ABC, Generic[ObjectT]):
         # The server ends the stream after a random time, so that the load of many watches spreads over its replicas.
         timeout = current_world().random.randint(300, 600)
         async for event in self.resource.watch(
-            self.namespace, resource_version=self.resource_version, timeout_seconds=timeout, **self._selectors
+            self.namespace,
+            resource_version=self.resource_version,
+            timeout_seconds=timeout,
+            parse=orjson.loads,
+            **self._selectors,
         ):
             version = event.object["metadata"]["resourceVersion"]
             if event.type != "BOOKMARK":

@@ -282,17 +282,16 @@ class Client:
         params: Mapping[str, Any],
         headers: Mapping[str, str] | None = None,
         read_timeout: float | None = None,
+        parse: Callable[[bytes], Any] = jsontext.loads,
     ) -> AsyncIterator[WatchEvent[Any]]:
         """Yield the events of a watch until the server ends the stream."""
-        import orjson  # noqa: PLC0415 - it shares the keys of all events, which keeps an informer's cache small
-
         tail = b""
         async for chunk in self.stream(path, params=params, headers=headers, read_timeout=read_timeout):
             *lines, tail = (tail + chunk).split(b"\n")
             for line in lines:
                 if not line:
                     continue
-                event = orjson.loads(line)
+                event = parse(line)
                 if event["type"] == "ERROR":
                     raise ApiError(event["object"].get("code") or 500, event["object"])
                 if "traceparent" not in event:
@@ -376,8 +375,12 @@ class ResourceClient(Generic[ObjectT]):
         field_selector: str = "",
         timeout_seconds: int = 0,
         bookmarks: bool = True,
+        parse: Callable[[bytes], Any] = jsontext.loads,
     ) -> AsyncIterator[WatchEvent[ObjectT]]:
-        """Yield events after ``resource_version`` until the server ends the stream. An ERROR raises ApiError."""
+        """Yield events after ``resource_version`` until the server ends the stream. An ERROR raises ApiError.
+
+        ``parse`` decodes the JSON of an event.
+        """
         params = {
             "watch": "true",
             "resourceVersion": resource_version,
@@ -390,7 +393,8 @@ class ResourceClient(Generic[ObjectT]):
         read_timeout = 180.0 if bookmarks else None
         path = self.path(namespace)
         headers = self._accept
-        async for event in self.client.watch(path, params=params, headers=headers, read_timeout=read_timeout):
+        events = self.client.watch(path, params=params, headers=headers, read_timeout=read_timeout, parse=parse)
+        async for event in events:
             yield event
 
     async def create(

@@ -21,7 +21,7 @@ from pathlib import Path
 import minik8s
 from minik8s.cluster import ClusterError
 from minik8s.cluster.processes import control
-from minik8s.cluster.state.environment import isolated
+from minik8s.kubeclient.config.environment import isolated
 from minik8s.learn import CourseError, Verdict, calls, carryover
 from minik8s.learn.buildspec import Build
 from minik8s.learn.course import Course

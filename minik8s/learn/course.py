@@ -30,11 +30,11 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.providers import placement
 from minik8s.cluster.state import failure, selection
 from minik8s.cluster.state.clone import CLONE_VARIABLE
-from minik8s.cluster.state.environment import OTHER_CLUSTER_VARIABLES, naming
 from minik8s.cluster.state.home import Home, clusters, flock
 from minik8s.cluster.state.spec import Spec
 from minik8s.images import layout
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.kubeclient.config.environment import OTHER_CLUSTER_VARIABLES, naming
 from minik8s.learn import CourseError, Verdict
 from minik8s.learn.exercise import BUILT_IN, Exercise, find
 from minik8s.util.host import installation, statefile, system, trees

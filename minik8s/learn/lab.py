@@ -62,7 +62,6 @@ class Lab(Cluster):
         self.home = home
         self.namespace = "default"
         self.own = None
-        self._kept = None
         self._variables = variables
         self.patience = _SETUP_PATIENCE
         self.on_wait: Callable[[str], None] = lambda seen: None
@@ -76,6 +75,11 @@ class Lab(Cluster):
     @override
     def __enter__(self) -> Lab:
         return self
+
+    @property
+    @override
+    def _path(self) -> Path:
+        return self.home.path
 
     @property
     @override

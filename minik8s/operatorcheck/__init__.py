@@ -4,7 +4,8 @@ The operator reaches the API server through a proxy, which records its requests 
 state after each step is compared with that of several undisturbed runs, which also show what varies by itself. The
 faults are those of Sieve (Sun et al., OSDI 2022), plus failed writes.
 
-The entry points are :mod:`.command` for the command line and :mod:`.crashpoints` for tests. Read in this order:
+The entry points are :mod:`.command` for the command line and :mod:`testserver.crashpoints` for tests. Read
+in this order:
 
 - pure: :mod:`.checkpoint` (the state after a step), :mod:`.baseline` (the comparison),
   :mod:`.points` (the faults to try), :mod:`.harm` (wrong runs by cause), :mod:`.audit`, :mod:`.health` and

@@ -17,8 +17,8 @@ from minik8s.cluster.host.incluster import API_NAMES, SERVICE_ACCOUNT, InCluster
 from minik8s.cluster.host.sandbox import IsolationUnavailable, Root, Sandbox
 from minik8s.cluster.planning.parts import Request
 from minik8s.cluster.processes import control
-from minik8s.cluster.state import environment
 from minik8s.cluster.state.home import write
+from minik8s.kubeclient.config import environment
 from minik8s.net import relay, socketerror
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck.checkpoint import Ref, Version

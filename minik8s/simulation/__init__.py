@@ -19,6 +19,8 @@ Read the code in this order:
 import importlib
 from typing import TYPE_CHECKING, Any
 
+from minik8s import require_python_3_14
+
 if TYPE_CHECKING:
     from minik8s.simulation.cluster import SimulatedCluster
     from minik8s.simulation.errors import Violation
@@ -30,6 +32,8 @@ def __getattr__(name: str) -> Any:
     """Import the public names lazily, because pytest imports this package in every run."""
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    if name == "SimulatedCluster":
+        require_python_3_14("the simulation")
     return getattr(importlib.import_module(f"{__name__}.{_MODULES[name]}"), name)
 
 

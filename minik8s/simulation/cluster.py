@@ -15,6 +15,7 @@ from typing import Any, NoReturn, override
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.warnings import print_warnings
 from minik8s.cluster import ClusterError
+from minik8s.cluster.operations.store import snapshots
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.simulation.bridge import Bridge
 from minik8s.simulation.components import Topology
@@ -24,7 +25,7 @@ from minik8s.simulation.simulation import DEFAULT_START, Simulation
 from minik8s.simulation.supervisor import Component
 from minik8s.testing.background import EXPECTED
 from minik8s.testing.clock import Clock
-from minik8s.testing.cluster import Cluster, Names
+from minik8s.testing.cluster import Cluster, Names, Snapshot
 from minik8s.testing.objects import NotInTime, Objects
 from minik8s.testing.report import FailureReporter
 from minik8s.testing.timeouts import scaled
@@ -53,7 +54,7 @@ class SimulatedCluster(Cluster):
         self.simulation = Simulation(seed, Topology(nodes, etcd, apiservers), start=start, trace=self.trace.append)
         self._random = Random(f"{seed}/names")
         self._background = _SimulationDriver(self.simulation)  # type: ignore[assignment]
-        self._kept = _Folder(self.simulation.folder)  # type: ignore[assignment]
+        self._folder = self.simulation.folder
         self.namespace = "default"
         self.own = None
         self.client = self.simulation.client
@@ -66,6 +67,8 @@ class SimulatedCluster(Cluster):
         """Stop the cluster and remove its files. Raises a Violation that no call has raised yet."""
         if (bridge := self.__dict__.pop("_bridge", None)) is not None:
             bridge.close()
+        if "_backend" in vars(self):
+            self._backend.close()
         self.simulation.close()
         self.simulation.raise_deferred()
 
@@ -229,14 +232,23 @@ class SimulatedCluster(Cluster):
         """The API server's address for real programs."""
         return self._bridge.url
 
-    @cached_property
     @override
+    def snapshot(self) -> Snapshot:
+        """Take a snapshot of all API objects, for ``restore``."""
+        return self.run(snapshots.take(self._store))
+
+    @override
+    def restore(self, snapshot: Snapshot) -> int:
+        """Restore all API objects to a snapshot and return how many changed."""
+        return self.run(snapshots.restore(self._store, snapshot))
+
+    @cached_property
     def _store(self) -> Client:
         return Client(Config(self.simulation.topology.store_urls[0]), user_agent="mk8s-snapshot")
 
     @property
     @override
-    def home(self) -> NoReturn:
+    def _path(self) -> NoReturn:
         """Raise ClusterError: a simulated cluster has no directory, no real processes and no images."""
         raise ClusterError("this operation needs a real cluster: a simulated one has no processes and no images")
 
@@ -263,13 +275,6 @@ class _Objects(Objects):
                 if not self._should_continue(real_deadline):
                     raise
             timeout = _ATTACHED_SECONDS
-
-
-class _Folder:
-    """Stands in for the directory that a real :class:`Cluster` keeps its files in."""
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
 
 
 class _SimulationDriver:

@@ -20,7 +20,6 @@ from minik8s.apiserver import component as apiserver
 from minik8s.apiserver.options import Options as ApiServerOptions
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.planning.plan import flags_of
-from minik8s.cluster.state.environment import kubeconfig_of
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, DNS_SERVICE_IP, SERVICE_CIDR
 from minik8s.controllers import component as controllers
 from minik8s.controllers import options as controller_options
@@ -28,6 +27,7 @@ from minik8s.etcd_raft import __main__ as etcd
 from minik8s.etcd_raft import environment
 from minik8s.etcd_raft.server.config import ServerConfig
 from minik8s.kubeclient import Client, Config
+from minik8s.kubeclient.config.environment import kubeconfig_of
 from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
 from minik8s.kubelet.hollow.component import HollowNodes
 from minik8s.kubelet.hollow.options import Options as HollowOptions

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from minik8s import USE_WSL
+from minik8s import USE_WSL, require_python_3_14
 
 if TYPE_CHECKING:
     from minik8s.simulation.cluster import SimulatedCluster
@@ -17,6 +17,10 @@ def start_cluster(config: pytest.Config, arguments: dict[str, Any], selection: l
     """Start a cluster whose violations name the pytest command that runs ``selection`` with its seed."""
     if sys.platform == "win32":
         pytest.fail(USE_WSL, pytrace=False)
+    try:
+        require_python_3_14("the simulation")
+    except ImportError as error:
+        raise pytest.fail.Exception(str(error), pytrace=False) from None
     from minik8s.simulation.cluster import SimulatedCluster  # noqa: PLC0415
 
     if (seed := config.getoption("--mk8s-seed")) is not None:

@@ -9,10 +9,11 @@
 - :mod:`testing.plugin`: the fixtures, marker and option. Every pytest run loads it, so it imports little.
 - :mod:`testing.environment`: keeps the run away from the developer's own clusters
 - :mod:`testing.cluster`: the class behind the ``cluster`` fixture
+- :mod:`testing.backend`: has ``mk8s`` start and operate the cluster, through :mod:`minik8s.testserver`
 - :mod:`testing.objects`: applies, reads and waits for objects
 - :mod:`testing.program`: a program under test, which runs as in ``mk8s node shell``
 - :mod:`testing.report`: the cluster diagnostics attached to a failed test
-- :mod:`testing.faults`: ``cluster.faults``, which explores crashes with :mod:`operatorcheck.crashpoints`
+- :mod:`testing.faults`: ``cluster.faults``, which explores crashes with :mod:`testserver.crashpoints`
 - :mod:`testing.faultrun`: what ``--mk8s-faults`` does around each test
 - :mod:`testing.clients`: preconfigured third-party clients
 """

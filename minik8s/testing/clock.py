@@ -2,18 +2,16 @@
 
 import contextlib
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Protocol
 
-from minik8s.cluster import ClusterError
-from minik8s.cluster.state.home import Home
 from minik8s.componentbase import clock
+from minik8s.util.errors import ClusterError
 
 
 class _Cluster(Protocol):
     """The part of :class:`testing.cluster.Cluster` that a clock uses."""
 
-    @property
-    def home(self) -> Home: ...
     @property
     def components(self) -> list[str]: ...
     def kill(self, component: str, number: int) -> int: ...
@@ -25,9 +23,9 @@ class Clock:
     It never moves back, so later tests on the same cluster see the advanced time too.
     """
 
-    def __init__(self, cluster: _Cluster) -> None:
+    def __init__(self, cluster: _Cluster, file: Path) -> None:
         self._cluster = cluster
-        self._file = cluster.home.clock
+        self._file = file
 
     def now(self) -> datetime:
         """Return the cluster's time, in UTC."""

@@ -8,57 +8,40 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.warnings import print_warnings
-from minik8s.cluster import ClusterError, unsupported
-from minik8s.cluster.certs.certificates import Pki
-from minik8s.cluster.host.sandbox import Sandbox
-from minik8s.cluster.operations.health.status import Status, status_of
-from minik8s.cluster.operations.lifecycle import temporary
-from minik8s.cluster.operations.lifecycle.up import UpOptions
-from minik8s.cluster.operations.nodes import membership, shell
-from minik8s.cluster.operations.store import snapshots
-from minik8s.cluster.planning.parts import Request
-from minik8s.cluster.processes.control import environment
-from minik8s.cluster.progress import Progress
-from minik8s.cluster.providers.interface import DOWN
-from minik8s.cluster.providers.registry import provider_of
-from minik8s.cluster.state.config import ClusterConfig
-from minik8s.cluster.state.environment import isolated, naming
-from minik8s.cluster.state.home import Home
-from minik8s.cluster.state.variants import Compose, Kubeadm
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError, Client, Config
+from minik8s.kubeclient.config.environment import isolated, naming
 from minik8s.kubeclient.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.testing import external
+from minik8s.testing.backend import Backend, Session, mk8s
 from minik8s.testing.background import BackgroundLoop
 from minik8s.testing.clock import Clock
 from minik8s.testing.faults import Faults
 from minik8s.testing.objects import Condition, Manifest, NotInTime, Objects, read
 from minik8s.testing.program import Program, Ready
 from minik8s.testing.report import FailureReporter
-from minik8s.testing.timeouts import scaled
+from minik8s.testing.timeouts import REQUEST, scaled
 from minik8s.util import wait
-from minik8s.util.host import programs, system
+from minik8s.util.errors import ClusterError
+from minik8s.util.host import programs
+
+if TYPE_CHECKING:
+    from minik8s.cluster.state.home import Home
 
 #: Aliases, because the method ``Cluster.list`` shadows the builtin.
 type Names = list[str]
 type Found = list[Object]
 type Programs = list[Program]
-
-_REQUEST_TIMEOUT = 30.0
-_NEEDS_LINUX = (
-    "containers need Linux, so the default node would only pretend to run pods: for real ones pass "
-    '--mk8s-provider=compose (provider="compose"), or ask for @pytest.mark.cluster(hollow_nodes=1) or (nodes=0)'
-)
+#: What ``Cluster.snapshot`` returns: each object by its key in the store.
+type Snapshot = dict[str, Any]
 
 
 class ExternalClusterError(ClusterError):
@@ -82,6 +65,23 @@ class Certificate(NamedTuple):
     certificate: Path
     key: Path
     authority: Path
+
+
+class OwnCluster(NamedTuple):
+    """A cluster that the tests have started."""
+
+    folder: Path
+    has_faults: bool
+    hollow_nodes: int
+
+
+class Status(SimpleNamespace):
+    """The fields of ``mk8s status -o json``, as attributes."""
+
+    healthy: bool
+    problems: Names
+    processes: Sequence[SimpleNamespace]
+    nodes: Sequence[SimpleNamespace]
 
 
 class Cluster:
@@ -113,34 +113,30 @@ class Cluster:
         context: str = "",
         **options: Any,
     ) -> None:
-        request_timeout = scaled(_REQUEST_TIMEOUT)
-        settings = ClusterConfig.load(options.pop("settings", {}))
-        if faults:
-            settings.fault_injection = True
+        request_timeout = scaled(REQUEST)
         self._background = BackgroundLoop()
         self.namespace = "default"
-        self.own: temporary.Temporary | None = None
-        self._kept: temporary.TemporaryHome | None = None
+        self.own: OwnCluster | None = None
         manifests: Names = []
         try:
+            #: A temporary ``MK8S_HOME``, for all files of ours. It is removed when this process ends.
+            self._folder = self._backend.create_home()
             if context:
-                self._kept = temporary.create_home()  # holds the credentials, and is removed when this process ends
-                self.kubeconfig = external.kubeconfig(context, self._kept.folder)
+                self.kubeconfig = external.kubeconfig(context, self._folder)
             else:
-                requested = UpOptions(
+                flags = dict(
                     nodes=nodes, hollow_nodes=hollow_nodes, runtime=runtime, etcd=etcd, apiservers=apiservers,
-                    layout=layout, provider=provider, kubernetes_version=kubernetes_version, config=settings, **options,
+                    layout=layout, provider=provider, kubernetes_version=kubernetes_version, **options,
                 )  # fmt: skip
-                # `up` runs its own event loop; a separate thread leaves the caller's loop untouched.
-                with ThreadPoolExecutor(1) as thread:
-                    self.own, manifests = thread.submit(_start, os.fspath(config), requested).result()
-                self.kubeconfig = self.own.home.kubeconfig
-                self._kept = self.own.kept
+                started = self._backend.call("start", self._folder, config, faults, flags)
+                self.own = OwnCluster(Path(started["folder"]), started["has_faults"], started["hollow_nodes"])
+                self.kubeconfig = Path(started["kubeconfig"])
+                manifests = started["manifests"]
             connection = Config.from_kubeconfig(str(self.kubeconfig))
             self.client = Client(connection, user_agent="mk8s-testing", timeout=request_timeout)
             self.client.on_warning = partial(print_warnings, set())
             self.url = self.client.config.server
-            self.objects = Objects(self.client, str(self._kept.folder / "kubectl"))
+            self.objects = Objects(self.client, str(self._folder / "kubectl"))
             self.apply(*manifests)
             self.since = FailureReporter(self)
         except BaseException:
@@ -150,13 +146,12 @@ class Cluster:
     def close(self) -> None:
         """Stop and remove the cluster. One that was named by ``context`` is only disconnected."""
         try:
-            for name in ("client", "_store"):
-                if name in self.__dict__:
-                    self._background.run(self.__dict__[name].close())
+            if "client" in vars(self):
+                self._background.run(self.client.close())
             self._background.close()
         finally:
-            if self._kept:
-                self._kept.end()
+            if "_backend" in vars(self):
+                self._backend.close()
 
     def __enter__(self) -> Cluster:
         return self
@@ -291,8 +286,7 @@ class Cluster:
 
     @property
     def _cluster_variables(self) -> dict[str, str]:
-        assert self._kept
-        return naming(self.kubeconfig, self._kept.folder)
+        return naming(self.kubeconfig, self._folder)
 
     def kubectl(self, *arguments: str, input: str = "", timeout: float = 120.0) -> str:
         """Run kubectl, or ``mk8s`` if it is not installed, and return its output. Raises KubectlError on failure."""
@@ -309,7 +303,8 @@ class Cluster:
 
     def _mk8s(self) -> tuple[Names, dict[str, str]]:
         """Return the command prefix and the environment that run ``mk8s`` against this cluster."""
-        return [sys.executable, "-P", "-m", "minik8s"], isolated(self._cluster_variables, environment())
+        command, variables = mk8s()
+        return command, isolated(self._cluster_variables, variables)
 
     @contextlib.contextmanager
     def run_program(
@@ -336,7 +331,6 @@ class Cluster:
         __tracebackhide__ = True
         if isinstance(command, str) or not command:
             raise TypeError('a command is a list of words, such as ["python", "operator.py"]')
-        assert self._kept
         words = [os.fspath(word) for word in command]
         account = service_account
         if account and "/" not in account:
@@ -344,9 +338,11 @@ class Cluster:
         if node and on_machine:
             raise TypeError("a program runs either on a node or on_machine")
         node = "" if on_machine else node or next(iter(self._local_nodes), "")
-        with contextlib.closing(Sandbox(environment())) as sandbox, contextlib.ExitStack() as cleanup:
-            prefix, variables = self._place(sandbox, node, account, cleanup)
-            program = Program(words, sandbox, self._kept.folder)
+        with self._backend.session() as session, contextlib.ExitStack() as cleanup:
+            session.call("open_sandbox", mk8s()[1], os.getcwd())
+            cleanup.callback(session.call, "close_sandbox")
+            prefix, variables = self._place(session, node, account)
+            program = Program(words, session, self._folder)
             self.programs.append(program)
             cleanup.callback(program.stop)
             try:
@@ -366,33 +362,17 @@ class Cluster:
     @property
     def _local_nodes(self) -> dict[str, str]:
         """The address of each node on which a program can run."""
-        if self.own is None:
-            return {}
-        provider = provider_of(self.home)
-        return {node: provider.nodes.network(node).address for node in provider.spec.node_names}
+        return self.operate("node_addresses") if self.own else {}
 
-    def _place(
-        self, sandbox: Sandbox, node: str, account: str, cleanup: contextlib.ExitStack
-    ) -> tuple[Names, dict[str, str]]:
-        """Move a sandbox onto a node. Return what goes before the program's command, and its environment."""
+    def _place(self, session: Session, node: str, account: str) -> tuple[Names, dict[str, str]]:
+        """Move a session's sandbox onto a node. Return what goes before the program's command, and its environment."""
         if not (self.own or node or account):
             return [], self.environment
-        provider = provider_of(self.home)
-        if node:
-            shell.require_node(provider, node)
-        namespaces = provider.nodes.namespaces(node) if node else {}
-        if node and not namespaces:  # it is a container
-            command, variables = self._mk8s()
-            flags = [f"--name={self.home.name}", *([f"--service-account={account}"] if account else [])]
-            return [*command, "node", "shell", node, *flags, "--"], variables
-        config = self._background.run(shell.configuration(provider, provider.nodes, node, account, self.namespace))
-        if config.secret:
-            cleanup.callback(
-                lambda: self._background.run(shell.revoke(self.client.config, config.namespace, config.secret))
-            )
-        if not node:
-            config = replace(config, spare_home=tempfile.mkdtemp(prefix="home-", dir=self.home.path.parent))
-        return [], sandbox.enter(namespaces, node, config, self.environment)
+        if variables := session.call("enter", self._path, node, account, self.namespace, self.environment):
+            return [], variables
+        command, variables = self._mk8s()  # the node is a container
+        flags = [f"--name={self._path.name}", *([f"--service-account={account}"] if account else [])]
+        return [*command, "node", "shell", node, *flags, "--"], variables
 
     @contextlib.contextmanager
     def port_forward(self, target: str, port: int | str) -> Iterator[int]:
@@ -416,11 +396,7 @@ class Cluster:
         (default: localhost, and the nodes on which ``run_program`` can run it).
         """
         names = names or tuple(dict.fromkeys(("localhost", "127.0.0.1", *self._local_nodes.values())))
-        assert self._kept
-        pki = Pki(self._kept.folder / "certificates")
-        pki.authority("ca", "mk8s-testing")
-        pki.ensure(Request(names[0], names[0], sans=names, server=True))
-        return Certificate(pki.certificate(names[0]), pki.key(names[0]), pki.certificate("ca"))
+        return Certificate(*map(Path, self._backend.call("certificate", self._folder / "certificates", names)))
 
     def load_image(self, *images: str) -> None:
         """Load images onto every node from archives, OCI layout directories, or the local docker or podman."""
@@ -454,7 +430,7 @@ class Cluster:
 
     def _image(self, subcommand: str, *arguments: str) -> None:
         command, variables = self._mk8s()
-        command += ["image", subcommand, f"--name={self.home.name}", *arguments]
+        command += ["image", subcommand, f"--name={self._path.name}", *arguments]
         result = programs.run(command, env=variables, timeout=None)
         if subcommand == "build":  # the builder's output, and warnings
             print(result.output, end="")
@@ -467,25 +443,23 @@ class Cluster:
     @property
     def components(self) -> Names:
         """The names of the cluster's processes, such as ``apiserver-0``, ``scheduler`` and ``kubelet-node-1``."""
-        return sorted(provider_of(self.home).components.states()) if self.home.exists() else []
+        return self.operate("components") if self._path.exists() else []
 
     def kill(self, component: str, number: int = signal.SIGKILL) -> int:
         """Send a signal to a cluster component and return its pid. A killed one is soon restarted."""
-        provider = provider_of(self.home)
-        if provider.components.states().get(component, DOWN) == DOWN:
-            raise ClusterError(f"{component} is not running; the components are {', '.join(self.components)}")
-        return provider.faults.signal(component, number)
+        return self.operate("kill", component, number)
 
     def status(self) -> Status:
         """Return what ``mk8s status`` shows: the ``processes``, the ``nodes``, and whether all are ``healthy``."""
-        with ThreadPoolExecutor(1) as thread:  # it runs an event loop, and an asynchronous test's thread has one
-            return thread.submit(status_of, self.home).result()
+        fields = self.operate("status")
+        rows = {name: [SimpleNamespace(row) for row in fields[name]] for name in ("processes", "nodes", "machines")}
+        return Status(fields | rows)
 
     def reboot(self, node: str) -> None:
         """Simulate a power cut on a node: kill everything on it, then start it and its pods again."""
         if node not in self.nodes:
             raise ClusterError(f"there is no node {node}; the nodes are {', '.join(self.nodes)}")
-        membership.reboot(self.home, node)
+        self.operate("reboot", node)
 
     def logs(self, name: str) -> str:
         """Return the log of a cluster component (``kubelet-node-1``) or of a pod (``pod/web-0``)."""
@@ -494,69 +468,54 @@ class Cluster:
         return self.log_file(name).read_text(errors="replace")
 
     def log_file(self, component: str) -> Path:
-        if component not in self.components:
-            raise ClusterError(f"there is no {component}; the components are {', '.join(self.components)}")
-        log = self.home.log(component)
-        if not log.exists():  # the component runs in a container, so this is a copy of its log so far
-            log = log.with_suffix(".copy")
-            log.write_bytes(b"".join(provider_of(self.home).logs.log(component)))
-        return log
+        return Path(self.operate("log_file", component))
 
     @cached_property
     def clock(self) -> Clock:
         """The cluster's wall clock, which can be advanced."""
-        match self.own and self.own.spec.layout:
-            case Kubeadm():
-                raise ClusterError("with layout='kubeadm' the components run in pods, which keep the real time")
-            case Compose():
-                raise ClusterError("with provider='compose' the components run in containers, which keep the real time")
-        return Clock(self)
+        return Clock(self, Path(self.operate("clock_file")))
 
     @cached_property
     def faults(self) -> Faults:
         """Scripted and random faults for the program under test. Raises ClusterError unless it was started for them."""
-        return Faults(self, self._background)
+        return Faults(self, self._path, self._backend)
 
     # -- snapshots --
 
-    def snapshot(self) -> snapshots.Snapshot:
+    def snapshot(self) -> Snapshot:
         """Take a snapshot of all API objects, for ``restore``."""
-        return self._background.run(snapshots.take(self._store))
+        return self.operate("snapshot")
 
-    def restore(self, snapshot: snapshots.Snapshot) -> int:
+    def restore(self, snapshot: Snapshot) -> int:
         """Restore all API objects to a snapshot and return how many changed. Components catch up shortly afterwards.
 
         See :mod:`minik8s.cluster.operations.store.snapshots` for what is not restored.
         """
-        return self._background.run(snapshots.restore(self._store, snapshot))
+        return self.operate("restore", snapshot)
+
+    # -- the mk8s process --
 
     @cached_property
-    def _store(self) -> Client:
-        return snapshots.store(self.home)
+    def _backend(self) -> Backend:
+        return Backend()
 
-    @cached_property
-    def home(self) -> Home:
-        """The cluster's folder, which the functions that disrupt a cluster take."""
+    def operate(self, operation: str, *arguments: object) -> Any:
+        """Run one of :class:`testserver.operations.Operations` on this cluster. This is not for users' tests."""
+        __tracebackhide__ = True
+        path = self._path  # first, because it raises for a cluster that needs no server
+        return self._backend.call(operation, path, *arguments)
+
+    @property
+    def _path(self) -> Path:
         if self.own is None:
             raise ExternalClusterError(
                 "this operation needs a cluster that the tests started, not one from a kubeconfig context"
             )
-        return self.own.home
+        return self.own.folder
 
+    @cached_property
+    def home(self) -> Home:
+        """The cluster's folder, which the functions that disrupt a cluster take."""
+        from minik8s.cluster.state.home import Home  # noqa: PLC0415 - only for callers of minik8s.cluster
 
-def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]:
-    """Start a temporary cluster. Return it and the manifests that its configuration file lists."""
-    # Another version may need a download, and the nodes will not have it.
-    progress = Progress(sys.stderr, quiet=options.kubernetes_version is None)
-    if not config:
-        names_no_nodes = options.nodes is None and options.hollow_nodes is None and not options.config.uses_hollow_nodes
-        if names_no_nodes and not system.LINUX and options.provider != "compose":
-            unsupported.refuse([unsupported.Unapplied(_NEEDS_LINUX)])
-            options = replace(options, hollow_nodes=1)
-        return temporary.start(options, progress), []
-    from minik8s.cluster.operations.lifecycle.up.configfile import ClusterConfigFile  # noqa: PLC0415
-
-    configured = ClusterConfigFile(config, options.upstream, options.kubernetes_version)
-    for note in configured.notes:
-        print(f"Warning: {config}: {note}", file=sys.stderr)
-    return temporary.start(options, progress, configured), configured.manifests
+        return Home.at(self._path)

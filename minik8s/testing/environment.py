@@ -16,9 +16,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from minik8s.cluster.state import environment
+from minik8s.kubeclient.config import environment
 from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.testing import clients, external
+from minik8s.testing.backend import Backend
+from minik8s.util.errors import ClusterError
 
 if TYPE_CHECKING:
     from minik8s.testing.cluster import Cluster
@@ -68,14 +70,12 @@ class RunEnvironment:
 
     def _create_home(self) -> Path:
         """Create an empty MK8S_HOME beside those of the temporary clusters, which are created through it."""
-        from minik8s.cluster.operations.lifecycle import temporary  # noqa: PLC0415
-
         try:
-            home = temporary.create_home()
-        except OSError:  # a simulated cluster needs no writable MK8S_HOME
+            backend = Backend()
+            self._cleanup.callback(backend.close)
+            return backend.create_home()
+        except OSError, ClusterError:  # a simulated cluster needs no such home, and a real one reports the cause
             return Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="mk8s-")))
-        self._cleanup.callback(home.end)
-        return home.folder
 
     def close(self) -> None:
         """Restore the environment for the caller of ``pytest.main``, but not for the suite's exit handlers."""

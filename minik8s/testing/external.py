@@ -1,16 +1,15 @@
 """Copies one context of the user's kubeconfig to its own file, so that every client finds only that cluster."""
 
+import json
 import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-import orjson
-
-from minik8s.cluster import ClusterError
-from minik8s.cluster.state.environment import ORIGINAL_KUBECONFIG
-from minik8s.cluster.state.home import write
+from minik8s.kubeclient.config.environment import ORIGINAL_KUBECONFIG
 from minik8s.kubeclient.config.kubeconfigfile import merged
+from minik8s.util.errors import ClusterError
+from minik8s.util.host import statefile
 
 
 def files(variables: Mapping[str, str] = os.environ) -> list[str]:
@@ -45,5 +44,5 @@ def kubeconfig(context: str, folder: Path) -> Path:
         "users": [entry for entry in config["users"] if entry["name"] == selected.get("user")],
     }
     target = folder / "kubeconfig"
-    write(target, orjson.dumps(document))
+    statefile.write(target, json.dumps(document, default=str).encode(), mode=0o600, durable=False)
     return target

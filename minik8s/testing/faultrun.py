@@ -5,11 +5,11 @@ import shlex
 import threading
 from random import Random
 
-from minik8s.cluster import ClusterError
-from minik8s.cluster.operations import apifaults, faults
+from minik8s.api import faultlog
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.transport.wire import TransportError
 from minik8s.testing.cluster import Cluster
+from minik8s.util.errors import ClusterError
 
 #: The ranges of seconds between pauses and of one pause. Leases and health checks outlast these.
 _BETWEEN_PAUSES = (0.2, 2.0)
@@ -58,19 +58,19 @@ class FaultRun:
         flags += ["--mk8s-fault-targets=components"] if self._components else []
         command = shlex.join(["pytest", *flags, path])
         try:
-            text = apifaults.describe(self._cluster.faults.log, self._seed, command)
+            text = faultlog.describe(self._cluster.faults.log, self._seed, command)
         except (ApiError, TransportError) as error:
             text = f"the log of faults cannot be read: {error}\nTo repeat: {command}"
         return "\n".join([*self._pauses, text])
 
     def _pause_at_random(self) -> None:
         random = Random(f"{self._seed}/{self._test}")
-        home = self._cluster.home
+        operate = self._cluster.operate
         while not self._stopped.wait(random.uniform(*_BETWEEN_PAUSES)):
-            component = random.choice(sorted(faults.components(home)))
+            component = random.choice(operate("pausable"))
             seconds = random.uniform(*_PAUSE)
             with contextlib.suppress(ClusterError):  # it is restarting
-                if faults.pause(home, component):
+                if operate("pause", component):
                     self._pauses.append(f"paused {component} for {seconds:.2f} s")
                     self._stopped.wait(seconds)
-                    faults.resume(home, component)
+                    operate("resume", component)

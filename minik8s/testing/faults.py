@@ -1,19 +1,41 @@
 """``cluster.faults``: makes the API server disturb the program under test, by script or from a seed."""
 
 import os
+import pprint
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from pathlib import Path
+from typing import Any, NamedTuple, Protocol
 
-from minik8s.cluster.operations.apifaults import FaultClient, InjectedFault
+from minik8s.api.faultlog import InjectedFault
 from minik8s.kubeclient import ApiError
-from minik8s.operatorcheck.crashpoints import CrashPoint, ExploredCluster, Explorer
-from minik8s.testing.background import BackgroundLoop
+from minik8s.testing.backend import Backend
 from minik8s.testing.objects import NotInTime
-from minik8s.testing.timeouts import scaled
+from minik8s.testing.timeouts import REQUEST, scaled
 from minik8s.util import wait
 
 #: The User-Agents of what a test sets up and checks with: the ``cluster`` fixture, kubectl and ``mk8s``.
 _TEST_TOOLS = ("mk8s", "kubectl")
+
+
+class _Cluster(Protocol):
+    """The part of :class:`testing.cluster.Cluster` that an exploration uses."""
+
+    namespace: str
+
+    @property
+    def environment(self) -> dict[str, str]: ...
+
+
+class CrashPoint(NamedTuple):
+    """One run in which the operator was to be killed after write ``number`` of the undisturbed runs.
+
+    ``write`` names that write by verb, kind, name and occurrence, and is empty if this run did not make it. ``problem``
+    is empty if the end state was right.
+    """
+
+    number: int
+    write: str
+    problem: str
 
 
 class FaultRule:
@@ -68,10 +90,10 @@ class Faults:
     - ``nth`` and ``times``: inject into the nth match from now, and into this many matches in all (default: 1 and 1).
     """
 
-    def __init__(self, cluster: ExploredCluster, background: BackgroundLoop) -> None:
+    def __init__(self, cluster: _Cluster, folder: Path, backend: Backend) -> None:
         self._cluster = cluster
-        self._run = background.run
-        self._client = FaultClient(cluster.home)
+        self._folder = folder
+        self._backend = backend
         self.clear()
 
     def hold(self, kind: str = "", **match: Any) -> FaultRule:
@@ -108,16 +130,17 @@ class Faults:
 
     def random(self, seed: int | str, *, components: bool = False) -> None:
         """Inject all of these faults at random, in place of any rules. ``components`` targets the cluster's own."""
-        self._run(self._client.configure(str(seed), _TEST_TOOLS, "components" if components else "programs"))
+        targets = "components" if components else "programs"
+        self._backend.call("configure_faults", self._folder, str(seed), _TEST_TOOLS, targets)
 
     def clear(self) -> None:
         """Stop injecting faults, deliver what is held, and empty the log."""
-        self._run(self._client.configure(None, _TEST_TOOLS))
+        self._backend.call("configure_faults", self._folder, None, _TEST_TOOLS, "programs")
 
     @property
     def log(self) -> list[InjectedFault]:
         """The faults injected since the last ``random`` or ``clear``."""
-        return self._run(self._client.log())
+        return [InjectedFault(*fields) for fields in self._backend.call("fault_log", self._folder)]
 
     def explore_crashes(
         self,
@@ -144,8 +167,28 @@ class Faults:
         state after ``timeout`` seconds.
         """
         __tracebackhide__ = True
-        explorer = Explorer(self._cluster, self._run, self.clear, client, scaled(settle), scaled(timeout))
-        return explorer.explore([os.fspath(word) for word in command], env or {}, scenario, state, write)
+        settings = {
+            "command": list(command),
+            "environment": {**self._cluster.environment, **(env or {})},
+            "directory": os.getcwd(),
+            "namespace": self._cluster.namespace,
+            "has_state": state is not None,
+            "write": write,
+            "client": client,
+            "settle": scaled(settle),
+            "timeout": scaled(timeout),
+            "request_timeout": scaled(REQUEST),
+        }
+
+        def run_scenario() -> None:  # its result need not be JSON
+            scenario()
+
+        callbacks: dict[str, Callable[[], object]] = {"scenario": run_scenario, "clear": self.clear}
+        if state:
+            callbacks["state"] = lambda: pprint.pformat(state(), width=60)
+        with self._backend.session() as session:
+            points = session.call("explore_crashes", self._folder, settings, callbacks=callbacks)
+        return [CrashPoint(*fields) for fields in points]
 
     def _add(self, fault: str, kind: str, match: dict[str, Any]) -> FaultRule:
         return FaultRule(self._call, {"fault": fault, "kind": kind, **match})
@@ -155,4 +198,4 @@ class Faults:
         return sum(status["injected"] for status in self._call("GET"))
 
     def _call(self, method: str, paths: str | Sequence[str] = "", body: object = None) -> list[Any]:
-        return self._run(self._client.call(method, paths, body))
+        return self._backend.call("api_faults", self._folder, method, paths, body)

@@ -5,21 +5,24 @@
 import asyncio
 import hmac
 import os
+import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.cmd.describe import events_about
-from minik8s.cli.cmd.wait import WaitCondition
-from minik8s.cli.resource import manifests
+from minik8s.cli.kustomize import is_kustomization
+from minik8s.cli.resource import manifests, objectevents
 from minik8s.cli.resource.last_applied import LAST_APPLIED
+from minik8s.cli.resource.waitcondition import WaitCondition
 from minik8s.cli.util.discovery import ApiResource, DiscoveryCache
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.restmapper import RESTMapper
 from minik8s.diagnosis import Diagnosis, diagnose
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError, Client
+from minik8s.testing.backend import mk8s
 from minik8s.testing.timeouts import scaled
 from minik8s.util.formats.yamlwriter import dump
+from minik8s.util.host import programs
 
 #: A path, the text of a manifest, an object, or several of them.
 type Manifest = str | os.PathLike[str] | Object | Iterable[Manifest]
@@ -47,8 +50,19 @@ def read(manifest: Manifest) -> list[Object]:
     if isinstance(manifest, str) and "\n" in manifest.strip():
         return list(manifests.parse(manifest.encode(), "the manifest"))
     if isinstance(manifest, str | os.PathLike):
-        return manifests.read([os.fspath(manifest)])
+        path = os.fspath(manifest)
+        return _kustomize(path) if is_kustomization(path) else manifests.read([path])
     return [obj for part in manifest for obj in read(part)]
+
+
+def _kustomize(folder: str) -> list[Object]:
+    """Have ``mk8s`` build a kustomization, because the builder needs packages that this Python may lack."""
+    command, variables = mk8s()
+    built = programs.run([*command, "kustomize", "--", folder], env=variables, timeout=None)
+    if built.code:
+        raise CliError(built.errors.removeprefix("error: "))
+    print(built.stderr.decode(errors="replace"), end="", file=sys.stderr)
+    return list(manifests.parse(built.stdout, folder))
 
 
 class Objects:
@@ -208,16 +222,10 @@ class Objects:
         obj = {"apiVersion": resource.api_version, "kind": resource.kind, **wait.last}
         lines += ["why:", _indented((await diagnose(self.client, obj)).text())]
         lines += ["it was:", _indented(as_yaml(concealed(obj)))]
-        events = await events_about(_ClientSession(self.client), obj)  # type: ignore[arg-type]
+        listed = await self.client.resource("v1", "events").list(namespace, field_selector=objectevents.selector(obj))
+        events = objectevents.oldest_first(listed["items"])
         lines += ["its events:", *(f"  {format_event(event)}" for event in events)] if events else ["it has no events"]
         return "\n".join(lines)
-
-
-class _ClientSession:
-    """Stands in for the CLI's session where only its client is used."""
-
-    def __init__(self, client: Client) -> None:
-        self.client = client
 
 
 class _Wait:

@@ -134,8 +134,8 @@ def _start_early(config: pytest.Config, options: Any) -> None:
         raise pytest.UsageError(USE_WSL)
     if getattr(options, "mk8s_simulate", False):
         raise pytest.UsageError(f"--mk8s-simulate cannot go with {_START_EARLY}; pass -o {_START_EARLY}=false")
-    from minik8s.cluster import ClusterError  # noqa: PLC0415
     from minik8s.testing.cluster import Cluster  # noqa: PLC0415
+    from minik8s.util.errors import ClusterError  # noqa: PLC0415
 
     _environment(config).is_for_all_tests = True
     try:
@@ -237,8 +237,13 @@ def _clusters(request: pytest.FixtureRequest) -> Iterator[Callable[[dict[str, An
         pytest.fail(USE_WSL, pytrace=False)
     if TOO_OLD:
         pytest.fail(TOO_OLD, pytrace=False)
+    from minik8s.installer import program  # noqa: PLC0415
     from minik8s.testing.cluster import Cluster  # noqa: PLC0415
 
+    try:
+        program.python()
+    except program.InstallationError as error:
+        raise pytest.fail.Exception(f"minik8s: {error}", pytrace=False) from None
     started: dict[str, Cluster] = {}
 
     def get(shape: dict[str, Any]) -> Cluster:
@@ -430,7 +435,7 @@ def _cluster_of(item: pytest.Item) -> Any:
 def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
     """Start the faults of a test whose cluster was started for them. They end when its report has been made."""
     cluster = _cluster_of(item)
-    if getattr(cluster, "own", None) and cluster.own.spec.config.fault_injection:
+    if getattr(cluster, "own", None) and cluster.own.has_faults:
         from minik8s.testing.faultrun import FaultRun  # noqa: PLC0415
 
         components = item.config.getoption("--mk8s-fault-targets") == "components"
@@ -453,7 +458,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
             )  # an attribute of the report also crosses pytest-xdist's processes
         run.stop()
     if sys.platform != "linux" and getattr(cluster, "own", None):
-        report.mk8s_hollow = cluster.own.spec.hollow_nodes > 0
+        report.mk8s_hollow = cluster.own.hollow_nodes > 0
     if cluster and report.failed and report.when != "teardown":
         report.sections += [program.section() for program in cluster.programs] + cluster.since.sections()
     if cluster and report.when == "teardown":

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster.host.sandbox import Sandbox
+from minik8s.testing.backend import Session
 from minik8s.testing.objects import NotInTime
 from minik8s.testing.timeouts import scaled
 from minik8s.util import wait
@@ -23,7 +23,7 @@ _REPORTED_LINES = 200
 class Program:
     """A program that a test has started."""
 
-    def __init__(self, name: list[str], sandbox: Sandbox, folder: Path) -> None:
+    def __init__(self, name: list[str], sandbox: Session, folder: Path) -> None:
         self._name = shlex.join(name)
         self._sandbox = sandbox
         descriptor, path = tempfile.mkstemp(".log", "program-", folder)
@@ -43,12 +43,12 @@ class Program:
     @property
     def returncode(self) -> int | None:
         """None while the program runs. Then its exit code, or the negative number of the signal that ended it."""
-        return self._code if self._is_stopped else self._sandbox.poll()
+        return self._code if self._is_stopped else self._sandbox.call("poll_program")
 
     def start(self, command: list[str], environment: Mapping[str, str], ready: Ready, timeout: float) -> None:
         """Start the program, and wait until it is ready. Raises AssertionError with its output if it never is."""
         __tracebackhide__ = True
-        self._sandbox.start(command, environment, self._log)
+        self._sandbox.call("start_program", command, dict(environment), self._log)
         if ready is None:
             return
         for _ in wait.attempts(timeout, 0.02):
@@ -66,7 +66,7 @@ class Program:
     def stop(self) -> None:
         """Send SIGTERM to the program and its children, and SIGKILL once it has ended, or after ten seconds."""
         if not self._is_stopped:
-            self._code = self._sandbox.kill(scaled(_GRACE_PERIOD))
+            self._code = self._sandbox.call("kill_program", scaled(_GRACE_PERIOD))
             self._final_output = self.output  # the file goes with the cluster
             self._is_stopped = True
             self._log.unlink()

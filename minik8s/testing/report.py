@@ -4,18 +4,13 @@ import contextlib
 import datetime
 import re
 from pathlib import Path
-from typing import Protocol
+from typing import Any, Protocol
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster import ClusterError
-from minik8s.cluster.host import hostchecks
-from minik8s.cluster.host.findings import Host
-from minik8s.cluster.host.networking import network
-from minik8s.cluster.operations.lifecycle.temporary import Temporary
-from minik8s.cluster.state.variants import Compose
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError
 from minik8s.testing.objects import format_event
+from minik8s.util.errors import ClusterError
 
 #: The maximum number of lines in each section.
 _EVENTS = 40
@@ -31,10 +26,12 @@ class _Cluster(Protocol):
     """The part of :class:`testing.cluster.Cluster` that a report reads."""
 
     namespace: str
-    own: Temporary | None
 
     @property
+    def own(self) -> object: ...
+    @property
     def components(self) -> list[str]: ...
+    def operate(self, operation: str) -> Any: ...
     def log_file(self, component: str) -> Path: ...
     def kubectl(self, *arguments: str, timeout: float) -> str: ...
     def why(self, reference: str) -> Diagnosis: ...
@@ -49,7 +46,10 @@ class FailureReporter:
         self._began = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
         # Kept by path, because a component that starts on demand may have stopped by the time of the report.
         self._logs: dict[str, Path] = {}
-        for name in cluster.components if cluster.own else ():
+        names = []
+        with contextlib.suppress(ClusterError):  # mk8s has ended, which the next test's own calls report
+            names = cluster.components if cluster.own else []
+        for name in names:
             with contextlib.suppress(ClusterError, FileNotFoundError):  # it has just stopped, or has no log yet
                 self._logs[name] = cluster.log_file(name)
         self._sizes = {name: log.stat().st_size for name, log in self._logs.items()}
@@ -76,12 +76,7 @@ class FailureReporter:
 
     def _limitations(self) -> str:
         """Return the host warnings that ``mk8s up`` would print. The plugin starts clusters without printing them."""
-        if self._cluster.own is None or isinstance(self._cluster.own.spec.layout, Compose):
-            return ""
-        spec = self._cluster.own.spec
-        netns_error = "" if spec.network.has_pod_network else network.netns_error()
-        host = Host(spec, netns_error, accept_less=True)
-        return "\n".join(line for finding in hostchecks.findings(host) for line in finding.lines())
+        return "\n".join(self._cluster.operate("limitations")) if self._cluster.own else ""
 
     def _events(self) -> str:
         events = [event for event in self._cluster.list("events") if _timestamp(event) >= self._began.isoformat()[:19]]

@@ -4,6 +4,8 @@ import math
 import os
 
 VARIABLE = "MK8S_TIMEOUT_SCALE"
+#: The timeout of one API request, in seconds.
+REQUEST = 30.0
 
 
 def scaled(seconds: float) -> float:

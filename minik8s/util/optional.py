@@ -24,8 +24,7 @@ class Package(NamedTuple):
     distribution: str
     needed_for: str
     remedy: str
-    #: The newest Python and the oldest glibc that it has wheels for. None of these packages has any for musl.
-    python: tuple[int, int]
+    #: The oldest glibc that it has wheels for. None of these packages has any for musl.
     glibc: tuple[int, int]
     #: Whether pip can build it with only a C compiler and Python's headers.
     builds: bool = False
@@ -36,8 +35,7 @@ PACKAGES = {
     "cel_expr_python": Package(
         "cel-expr-python",
         "CEL (validation rules, admission policies, match conditions, device selectors)",
-        "it has wheels only for Python 3.14 with glibc 2.27 or newer, on x86_64 and aarch64",
-        python=(3, 14),
+        "it has wheels only for glibc 2.27 or newer, on x86_64 and aarch64",
         glibc=(2, 27),
     ),
     "re2": Package(
@@ -45,7 +43,6 @@ PACKAGES = {
         "matching regular expressions (schema patterns, CEL, HTTPRoutes)",
         "without a wheel it needs a C++ compiler, RE2, Abseil and pybind11 "
         "(Alpine: apk add build-base python3-dev re2-dev)",
-        python=(3, 15),
         glibc=(2, 27),
     ),
     "lmdb": Package(
@@ -53,7 +50,6 @@ PACKAGES = {
         "the built-in store (--etcd URL uses another)",
         "without a wheel it needs a C compiler "
         "(Alpine: apk add build-base python3-dev; Debian: apt install gcc python3-dev)",
-        python=(3, 15),
         glibc=(2, 17),
         builds=True,
     ),
@@ -86,12 +82,14 @@ def _advice(package: Package) -> str:
 
 
 def install_extra(name: str) -> str:
-    """Install an extra of minik8s, if ``./mk8s`` made this environment. Return an error message, or an empty string.
+    """Install an extra of minik8s, if ``mk8s`` made this environment. Return an error message, or an empty string.
 
     Other environments are left alone. Call this before the command has any effect: where the environment is read-only,
     the extra goes into one of the user's own, and the command starts again there.
     """
     stamp = os.path.join(sys.prefix, f".mk8s-{name}")
+    if os.path.exists(os.path.join(sys.prefix, ".mk8s-standalone")):
+        return "" if os.path.exists(stamp) else _add_to_standalone(name)
     try:
         with open(os.path.join(sys.prefix, ".mk8s-root"), "rb") as file:
             launcher = os.path.join(os.fsdecode(file.read().removesuffix(b"\n")), "mk8s")
@@ -115,10 +113,20 @@ def install_extra(name: str) -> str:
     return f"minik8s[{name}] is now installed in an environment of your own: run the command again with {launcher}"
 
 
+def _add_to_standalone(name: str) -> str:
+    from minik8s.installer import program  # noqa: PLC0415
+
+    try:
+        program.install(sys.prefix, name)
+    except program.InstallationError as error:
+        return f"this command needs the extra minik8s[{name}]: {error}"
+    importlib.invalidate_caches()
+    return ""
+
+
 class Platform(NamedTuple):
     """The platform properties that decide which wheels can be installed. ``glibc`` is (0, 0) on another C library."""
 
-    python: tuple[int, int]
     glibc: tuple[int, int]
     machine: str
     free_threaded: bool = False
@@ -134,11 +142,11 @@ class Platform(NamedTuple):
         machine = os.uname().machine if sys.maxsize > 2**32 else "32-bit"
         has_headers = os.path.exists(os.path.join(sysconfig.get_path("include"), "Python.h"))
         free_threaded = bool(sysconfig.get_config_var("Py_GIL_DISABLED"))
-        return cls(sys.version_info[:2], glibc, machine, free_threaded, has_headers and bool(shutil.which("cc")))
+        return cls(glibc, machine, free_threaded, has_headers and bool(shutil.which("cc")))
 
     def can_install(self, package: Package) -> bool:
         is_common_platform = self.machine in ("x86_64", "aarch64") and not self.free_threaded
-        has_wheel = is_common_platform and self.python <= package.python and self.glibc >= package.glibc
+        has_wheel = is_common_platform and self.glibc >= package.glibc
         return has_wheel or (package.builds and self.compiler)
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster
 from minik8s.testing.clock import Clock
 from tests.addons.ingress.objects import definition
@@ -58,7 +59,7 @@ def test_why_finds_nothing_in_the_examples_with_custom_kinds(cluster: Cluster, n
 def test_guestbook_keeps_its_entries_through_upgrade_and_power_loss(cluster: Cluster, namespace: str) -> None:
     assert cluster.own
     cluster.apply(EXAMPLES / "07-guestbook.yaml")
-    page = f"http://{cluster.own.spec.reached_at('node-1')}:30087/"
+    page = f"http://{Spec.load(cluster.home).reached_at('node-1')}:30087/"
 
     def sign(entry: str, thanks: str) -> None:
         reply = cluster.wait_until(lambda: ask(page, entry), 60)

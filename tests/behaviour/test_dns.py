@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from minik8s.cluster.state.spec import Spec
 from minik8s.proxy.dns.forwarder import name_servers
 from minik8s.testing import Cluster
 from minik8s.testing.cluster import KubectlError
@@ -96,7 +97,7 @@ def test_kube_dns_service_exists_with_the_usual_label_and_ports(cluster: Cluster
 
 @pytest.mark.native_only
 def test_name_of_the_developers_machine_leads_to_the_bridge(cluster: Cluster) -> None:
-    assert address(cluster, "client-2", "host.minik8s.internal.") == cluster.own.spec.host_address
+    assert address(cluster, "client-2", "host.minik8s.internal.") == Spec.load(cluster.home).host_address
 
 
 def test_egress_policy_blocks_dns_until_it_allows_kube_dns(cluster: Cluster) -> None:
@@ -125,7 +126,7 @@ def test_egress_policy_blocks_dns_until_it_allows_kube_dns(cluster: Cluster) -> 
 def outside(cluster: Cluster) -> Iterator[str]:
     """Replace the first node's upstream resolver with a fake, and yield the address that it returns for every name."""
     server = name_servers(Path("/etc/resolv.conf"))[0]
-    node = cluster.own.spec.namespace("node-1")
+    node = Spec.load(cluster.home).namespace("node-1")
     inside = ["ip", "netns", "exec", node]
     is_new = (
         subprocess.run(["ip", "-n", node, "address", "add", server, "dev", "lo"], capture_output=True).returncode == 0
@@ -157,8 +158,8 @@ def test_dns_answers_while_the_api_server_is_down(cluster: Cluster, home: str) -
     try:
         cluster.kill("apiserver-0")
         cluster.wait_until(lambda: not record(cluster.home, "apiserver-0").alive)
-        for node in cluster.own.spec.node_names:
-            inside = ["ip", "netns", "exec", cluster.own.spec.namespace(node)]
+        for node in Spec.load(cluster.home).node_names:
+            inside = ["ip", "netns", "exec", Spec.load(cluster.home).namespace(node)]
             ask = [sys.executable, "-m", "dnslib.client", "--short", "--server", "10.96.0.10:53"]
             asked = [*inside, *ask, f"hello.{home}.svc.cluster.local", "A"]
             said = subprocess.run(asked, capture_output=True, text=True, timeout=90, check=True).stdout

@@ -5,6 +5,7 @@ import urllib.request
 
 import pytest
 
+from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster
 from tests.e2e.running import APPLY, Running, config_map, deployment, eventually, node_port_service, record
 
@@ -45,7 +46,7 @@ def replicas(cluster: Cluster) -> tuple[int, int]:
 def test_the_cluster_recovers_after_any_one_process_is_killed(cluster: Cluster, namespace: str) -> None:
     _, service = cluster.apply(deployment("web", 2), node_port_service("web"))
     cluster.wait_until(lambda: replicas(cluster) == (2, 2), timeout=60)
-    url = f"http://{cluster.own.spec.node_address('node-1')}:{service['spec']['ports'][0]['nodePort']}/"
+    url = f"http://{Spec.load(cluster.home).node_address('node-1')}:{service['spec']['ports'][0]['nodePort']}/"
     cluster.wait_until(lambda: page(url), timeout=60)
     before = restarts(cluster)
     for round_number, name in enumerate(PROCESSES):

@@ -179,7 +179,7 @@ def test_an_optimized_python_is_preferred_wherever_it_is_on_the_path(clone, pref
     assert clone.run("status", code=7)[1] == f"{clone.root}/{chosen}/python3\n"
 
 
-@pytest.mark.parametrize("minor", [11, 13, 16])
+@pytest.mark.parametrize("minor", [11, 15])
 def test_another_python_gets_uv_which_fetches_ours(clone, minor):
     clone.tool("python3", OTHER_PYTHON.format(python=sys.executable, minor=minor))
     (clone.root / "python").symlink_to(sys._base_executable)
@@ -189,14 +189,15 @@ def test_another_python_gets_uv_which_fetches_ours(clone, minor):
     assert clone.run("status")[1] == ""
 
 
-def test_an_older_pythons_environment_stays_until_ours_is_there_and_keeps_its_packages(clone):
-    old = OTHER_PYTHON.format(python=sys.executable, minor=11)
+@pytest.mark.parametrize("minor", [11, 15])
+def test_another_pythons_environment_stays_until_ours_is_there_and_keeps_its_packages(clone, minor):
+    old = OTHER_PYTHON.format(python=sys.executable, minor=minor)
     (clone.path / ".venv/bin").mkdir(parents=True)
-    (packages := clone.path / ".venv/lib/python3.11/site-packages").mkdir(parents=True)
+    (packages := clone.path / f".venv/lib/python3.{minor}/site-packages").mkdir(parents=True)
     for name in ("python3", "../my clone/.venv/bin/python"):
         clone.tool(name, old)
     stderr = clone.run("status", code=1)[1]
-    assert "needs Python 3.14, or 3.15 with glibc 2.39 or newer, and found 3.11; install one" in stderr
+    assert f"needs Python 3.14, and found 3.{minor}; install one" in stderr
     assert (clone.path / ".venv/bin/python").read_text() == old
     (clone.bin / "python3.14").symlink_to(sys._base_executable)
     assert clone.run("status")[0] == f"ran status in {clone.path}/.venv\n"
@@ -209,21 +210,6 @@ def test_the_launcher_and_the_images_take_the_projects_python():
     assert f"--no-bin {version} " in (REPOSITORY / "mk8s").read_text()
     for name in ("Dockerfile", "docker-compose.yml", ".devcontainer/Dockerfile", "deploy/fetch-wheels.sh"):
         assert f"python:{version}-slim" in (REPOSITORY / name).read_text()
-
-
-def test_python_3_15_is_the_last_resort_and_needs_a_recent_glibc(clone):
-    def install_3_15(glibc):
-        imitation = f"import platform; platform.libc_ver = lambda: ('glibc', '{glibc}'); sys.version_info = (3, 15, 1)"
-        clone.tool("python3", BUILT_PYTHON.format(sys.executable, "/usr", "").replace("$3", f"{imitation}\n$3"))
-
-    install_3_15("2.36")
-    assert "and found 3.15; install one" in clone.run("status", code=1)[1]
-    install_3_15("2.41")
-    assert clone.run("status", code=7)[1].endswith(f"\n{clone.bin}/python3\n")
-    (clone.root / "later").mkdir()
-    clone.environment["PATH"] += f":{clone.root}/later"
-    clone.tool("../later/python3", BUILT_PYTHON.format(sys.executable, "/opt", ""))
-    assert clone.run("status", code=7)[1] == f"{clone.root}/later/python3\n"
 
 
 def test_on_macos_a_newer_python_is_found_beyond_the_path(clone):

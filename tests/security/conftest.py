@@ -2,6 +2,7 @@
 
 import pytest
 
+from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster
 from tests.e2e.conftest import busybox_image, pytest_runtest_makereport
 
@@ -22,4 +23,6 @@ on_each_runtime = pytest.mark.parametrize(
 @pytest.fixture
 def image(cluster: Cluster, request: pytest.FixtureRequest) -> str:
     """The name of an image with a shell that the cluster's runtime can run."""
-    return request.getfixturevalue("busybox_image") if cluster.own.spec.runtime == "docker" else "mk8s.local/host"
+    return (
+        request.getfixturevalue("busybox_image") if Spec.load(cluster.home).runtime == "docker" else "mk8s.local/host"
+    )

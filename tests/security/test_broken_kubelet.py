@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.cluster.state.spec import Spec
 from minik8s.testing import Cluster
 from tests.e2e.running import LAUNCHER
 
@@ -19,7 +20,7 @@ def test_kubelet_reported_address_cannot_inject_host_commands(cluster: Cluster, 
     del node["metadata"]["resourceVersion"]  # whatever the kubelet itself writes meanwhile
     [address] = [a for a in node["status"]["addresses"] if a["type"] == "InternalIP"]
     honest = address["address"]
-    command = f"netns exec {cluster.own.spec.namespace('node-2')} touch {proof}"
+    command = f"netns exec {Spec.load(cluster.home).namespace('node-2')} touch {proof}"
 
     def report(text: str) -> None:
         address["address"] = text
@@ -27,7 +28,7 @@ def test_kubelet_reported_address_cannot_inject_host_commands(cluster: Cluster, 
         path = "/api/v1/nodes/node-2/status"
         cluster.kubectl("--kubeconfig", kubeconfig, "replace", "--raw", path, "-f", "-", input=json.dumps(node))
 
-    report(f"{honest} dev {cluster.own.spec.bridge}\n{command}\nroute show via {honest}")
+    report(f"{honest} dev {Spec.load(cluster.home).bridge}\n{command}\nroute show via {honest}")
     try:
         subprocess.run([LAUNCHER, "up", "--name", cluster.home.name], env=cluster.environment, check=True)
         assert not proof.exists()

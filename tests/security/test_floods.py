@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from minik8s.cluster.state.spec import Spec
 from minik8s.kubelet.criapi import LogLimits
 from minik8s.kubelet.server.logs import LogOptions, read
 from minik8s.kubelet.spdy import frames
@@ -123,7 +124,7 @@ def test_unauthenticated_client_cannot_flood_a_component_log(cluster: Cluster) -
     """Every process answers health checks on a port that pods can reach."""
     log = cluster.log_file("proxy-node-1")
     before = len(log.read_bytes().splitlines())
-    address = cluster.own.spec.node_address("node-1")
+    address = Spec.load(cluster.home).node_address("node-1")
     for _ in range(600):
         with socket.create_connection((address, 10256), timeout=stretched(10)) as stranger:
             stranger.sendall(b"\0 nonsense\r\n\r\n")

@@ -9,6 +9,8 @@ from typing import Any
 import pytest
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.state.home import Home
+from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import SharedNetwork
 from minik8s.testing import Cluster
 from minik8s.testing.clock import Clock
@@ -92,8 +94,14 @@ def test_failure_report_includes_component_errors(cluster: Cluster) -> None:
 
 
 def test_failure_report_includes_host_warnings(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cluster.own.spec, "network", SharedNetwork())
+    spec = Spec.load(cluster.home)
+    spec.network = SharedNetwork()
+    other = Home("other", cluster.home.path.parent)
+    other.path.mkdir()
+    spec.save(other)
+    monkeypatch.setattr(cluster, "own", cluster.own._replace(folder=other.path))
     said = dict(cluster.since.sections())["cluster limitations on this machine"]
+    shutil.rmtree(other.path)
     assert "there is no cluster DNS" in said
     assert "  fix: " in said
 

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from minik8s.cluster.state import environment
+from minik8s.kubeclient.config import environment
 from tests.production import recording_server
 from tests.testing.subpytest import PYTEST, run
 

@@ -20,12 +20,11 @@ MUSL = (0, 0)
 @pytest.mark.parametrize(
     ("platform", "left_out"),
     [
-        (Platform((3, 11), (2, 36), "x86_64"), set()),
-        (Platform((3, 14), (2, 28), "aarch64"), set()),
-        (Platform((3, 15), (2, 41), "x86_64"), {"cel-expr-python"}),
-        (Platform((3, 12), MUSL, "x86_64", compiler=True), {"cel-expr-python", "google-re2"}),
-        (Platform((3, 12), MUSL, "aarch64"), {"cel-expr-python", "google-re2", "lmdb"}),
-        (Platform((3, 13), (2, 41), "riscv64", compiler=True), {"cel-expr-python", "google-re2"}),
+        (Platform((2, 36), "x86_64"), set()),
+        (Platform((2, 28), "aarch64"), set()),
+        (Platform(MUSL, "x86_64", compiler=True), {"cel-expr-python", "google-re2"}),
+        (Platform(MUSL, "aarch64"), {"cel-expr-python", "google-re2", "lmdb"}),
+        (Platform((2, 41), "riscv64", compiler=True), {"cel-expr-python", "google-re2"}),
     ],
 )
 def test_only_uninstallable_requirements_are_left_out(platform, left_out, capsys):

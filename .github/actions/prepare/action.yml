@@ -3,6 +3,11 @@ description: Prepares GitHub's runner for .ci/run and .ci/repeat.
 runs:
   using: composite
   steps:
+    - uses: actions/setup-python@v7  # the Python of users, for the step pip
+      with:
+        python-version: "3.15"
+    - shell: bash
+      run: sudo ln -s "$pythonLocation/bin/python3.15" /usr/local/bin/
     - uses: actions/setup-python@v7
       with:
         python-version-file: .python-version

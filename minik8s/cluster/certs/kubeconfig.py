@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Any
 import orjson
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.state.environment import kubeconfig_of
 from minik8s.cluster.state.home import OWN_KUBECONFIG, Home, write
 from minik8s.cluster.state.origin import NO_SERVER
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.target import leads_to_other
 from minik8s.kubeclient.config import kubeconfigfile
+from minik8s.kubeclient.config.environment import kubeconfig_of
 from minik8s.util.host import statefile, userfile
 
 if TYPE_CHECKING:

@@ -18,8 +18,8 @@ from urllib.parse import urlsplit
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host import mountns
-from minik8s.cluster.state.environment import ORIGINAL_KUBECONFIG, isolated
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN
+from minik8s.kubeclient.config.environment import ORIGINAL_KUBECONFIG, isolated
 from minik8s.util.linux import syscalls
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")

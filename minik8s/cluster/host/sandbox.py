@@ -92,10 +92,19 @@ class Root:
 class Sandbox:
     """The parent's side of the helper. Without a ``root`` the program shares the machine's files and network.
 
+    It starts in ``directory``, by default in ours.
+
     Raises IsolationUnavailable. The methods block, but only the constructor for longer than a moment.
     """
 
-    def __init__(self, environment: Mapping[str, str], root: Root | None = None, *, own_network: bool = False) -> None:
+    def __init__(
+        self,
+        environment: Mapping[str, str],
+        root: Root | None = None,
+        *,
+        own_network: bool = False,
+        directory: str | None = None,
+    ) -> None:
         self._lock = threading.Lock()
         self._channel, helper_end = socket.socketpair()
         command = [sys.executable, "-P", "-m", __name__, str(helper_end.fileno())]
@@ -105,6 +114,7 @@ class Sandbox:
             self._helper = subprocess.Popen(
                 command,
                 env=environment,
+                cwd=directory,
                 stdin=subprocess.DEVNULL,
                 pass_fds=[helper_end.fileno()],
                 start_new_session=True,

@@ -8,3 +8,7 @@ only those that follow it here:
 - :mod:`.store` reads and mends its data.
 - :mod:`.workflow` has the runner and the journal.
 """
+
+from minik8s import require_python_3_14
+
+require_python_3_14(__name__, "orjson")

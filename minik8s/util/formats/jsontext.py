@@ -1,7 +1,7 @@
 """Encodes and decodes the JSON of API requests.
 
 This is the standard library's JSON, which changes no value. orjson would write NaN as null and read a huge integer as a
-float, and its import costs a short command a tenth more. Only watches and an informer's lists are decoded by orjson:
+float, and its import costs a short command a tenth more. Only an informer's lists and watches are decoded by orjson:
 they come from an API server, which itself holds every number in 64 bits.
 """
 

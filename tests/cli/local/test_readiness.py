@@ -29,8 +29,7 @@ def test_up_reports_a_service_that_does_not_respond(
     file = tmp_path / "service.yaml"
     file.write_text(SERVICE.replace("{name:", f"{{namespace: {namespace}, name:"))
     cluster.apply(file)
-    assert cluster.own
-    home = cluster.own.home
+    home = cluster.home
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(file.read_bytes())))
     paths = ["-" if is_piped else str(file)]
     manifests.read(paths)  # as applying them does

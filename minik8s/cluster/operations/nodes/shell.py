@@ -13,8 +13,8 @@ from dataclasses import replace
 from minik8s.cluster import ClusterError
 from minik8s.cluster.host.incluster import InCluster
 from minik8s.cluster.providers.interface import Handle, Nodes
-from minik8s.cluster.state.environment import kubeconfig_of, refusing_kubeconfig
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
+from minik8s.kubeclient.config.environment import kubeconfig_of, refusing_kubeconfig
 from minik8s.kubeclient.config.kubeconfigfile import ConfigError
 from minik8s.util import wait
 from minik8s.util.host import system

@@ -11,8 +11,8 @@ from minik8s.cluster.planning import addonpods
 from minik8s.cluster.planning import kubeadm as plan
 from minik8s.cluster.planning.kubeadm import Flags
 from minik8s.cluster.providers.kubeadm import programs, staticpods
-from minik8s.cluster.state.environment import kubeconfig_of
 from minik8s.cluster.state.spec import CLUSTER_DOMAIN, Spec
+from minik8s.kubeclient.config.environment import kubeconfig_of
 from minik8s.util.formats import yamlwriter
 
 NAMESPACE = "kube-system"

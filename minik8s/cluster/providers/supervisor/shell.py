@@ -8,9 +8,9 @@ from minik8s.cluster.host import incluster, nsenter
 from minik8s.cluster.host.incluster import InCluster
 from minik8s.cluster.host.networking import rootless
 from minik8s.cluster.state import pidfile
-from minik8s.cluster.state.environment import isolated
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import MACHINE_VARIABLES, Spec
+from minik8s.kubeclient.config.environment import isolated
 
 #: In the order of entering: the user namespace gives the right to enter the others.
 _NAMESPACES = ("user", "cgroup", "ipc", "uts", "net", "mnt")

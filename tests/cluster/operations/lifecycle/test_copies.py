@@ -15,10 +15,10 @@ from minik8s.cluster.operations.recovery import backup, saving
 from minik8s.cluster.operations.rewrites import localize
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.state import inventory, origin, target
-from minik8s.cluster.state.environment import kubeconfig_of
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.kubeclient.config import kubeconfigfile
+from minik8s.kubeclient.config.environment import kubeconfig_of
 from tests.cluster.operations.stopped import stopped_cluster
 from tests.cluster.specs import stored_spec
 
