@@ -6,6 +6,7 @@ from pathlib import Path
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase import logs, process
+from minik8s.images import machinelogins
 from minik8s.kubeclient import Client, Config, ConfigError
 from minik8s.kubelet import containerized, nodeview
 from minik8s.kubelet.component import Kubelet
@@ -28,6 +29,7 @@ log = logging.getLogger(__name__)
 def configure(argv: list[str] | None) -> Options:
     """Read the flags, and prepare this process for them."""
     netns.enter_deferred()
+    machinelogins.accept()
     options = read(argv)
     logs.setup(options.verbosity)
     os.umask(0o022)  # volume directories must be readable by non-root containers, whatever umask we inherit

@@ -3,7 +3,7 @@
     the user's mounts               the machine's
     /var/lib/kubelet, /var/log      in the kubelet's root directory
     /proc, /sys, /dev               the machine's kernel, but for /dev/shm
-    /usr, /etc, /lib ...            what the machine has there, read-only
+    /usr, /etc, /lib ...            what the machine has there, read-only, but for its private files in /etc
     all else                        in ``layout.host_paths``
 
 Symlinks are resolved as on the node, so one that a pod has left does not lead to the machine's files.
@@ -23,7 +23,8 @@ from minik8s.kubelet.network import cnifiles
 from minik8s.kubelet.volumes.hostpath import NodeMount, normalize
 from minik8s.kubelet.volumes.nodefiles import CREATING_TYPES, NodeFiles
 from minik8s.kubelet.volumes.payload import VolumeError
-from minik8s.util.host import installation, system
+from minik8s.util.host import installation, privatefiles, system
+from minik8s.util.linux import mountpoints
 
 _KERNEL = tuple(NodeMount(path, path) for path in ("/proc", "/sys", "/dev"))
 _SYSTEM = tuple(f"/{name}" for name in (*PROGRAMS, "etc") if "/" not in name)
@@ -34,6 +35,8 @@ _DIRECTORIES = {
     "root": 0o700,
 }
 _LINKS = {"/var/lock": "../run/lock", "/var/run": "../run"}
+#: Where a node has the directories that stand in for the machine's private ones.
+_EMPTY = "/run/empty"
 _MAX_LINKS = 40
 
 
@@ -51,7 +54,7 @@ class OwnFiles(NodeFiles):
     ) -> None:
         self._were_shared = were_shared
         # The pods of DNS and the provisioner run our programs.
-        programs = [] if is_enabled() else [path for path in installation.directories() if not _is_system(path)]
+        programs = [] if is_enabled() else [path for path in installation.needed() if not _is_system(path)]
         # Only a volume that names one of these gets it. One of a parent directory does not.
         self._unlisted = [
             NodeMount(str(layout.root), str(layout.root)),  # as in the paths that the kubelet gives to drivers
@@ -115,7 +118,31 @@ class OwnFiles(NodeFiles):
                 source.mkdir(mode=0o755, exist_ok=True)
             if source.exists() and (path in again or self._locate(parent) / last != source):
                 mounts.append(NodeMount(path.removeprefix(prefix), str(source), self.readonly(path)))
-        return mounts
+        return [*mounts, *self._masks(prefix, mounts)]
+
+    def _masks(self, prefix: str, inner: list[NodeMount]) -> list[NodeMount]:
+        """Return empty mounts for the machine's private settings in the node's directory ``prefix``.
+
+        They are read-only, and so bring the mount points that the ``inner`` mounts need.
+        """
+        if prefix != "/" and not (prefix.startswith(f"{privatefiles.ETC}/") and self._is_machines(normalize(prefix))):
+            return []
+        masks = []
+        for path in privatefiles.in_etc():
+            name = path.removeprefix(prefix)
+            is_shown = path.startswith(prefix) and self._is_machines(posixpath.dirname(path))
+            if not is_shown or any(mount.inside == name for mount in inner):
+                continue
+            empty = Path(os.devnull)
+            if os.path.isdir(path):
+                empty = self.place(f"{_EMPTY}{path}", "DirectoryOrCreate")
+                empty.mkdir(exist_ok=True)
+            for mount in inner:
+                if mount.inside.startswith(f"{name}/") and empty.is_dir():
+                    point = self.place(f"{_EMPTY}{prefix}{mount.inside}", "DirectoryOrCreate")
+                    mountpoints.make(str(point), is_directory=os.path.isdir(mount.outside))
+            masks.append(NodeMount(name, str(empty), readonly=True))
+        return masks
 
     def _resolve(self, name: str) -> str:
         """Return the node's path without symlinks. Raises OSError."""
@@ -151,7 +178,7 @@ class OwnFiles(NodeFiles):
             any_state = self._runs_plugins and not os.path.lexists(own)
             if plugin_path := cnifiles.find(self._cni_files, path, any_state=any_state):
                 return plugin_path
-        return Path(path) if _is_system(path) and os.path.lexists(path) else own
+        return Path(path) if _is_system(path) and os.path.lexists(path) and not _is_private(path) else own
 
     def _is_machines(self, path: str) -> bool:
         """Return whether a path without symlinks is among the machine's programs and settings that the node shows."""
@@ -180,6 +207,12 @@ def node_files(
 
 def _is_system(path: str) -> bool:
     return any(map(Path(path).is_relative_to, _SYSTEM))
+
+
+def _is_private(path: str) -> bool:
+    """Return whether a path is one of the machine's private settings, or in a directory that is."""
+    in_etc = (str(each) for each in (Path(path), *Path(path).parents) if Path(privatefiles.ETC) in each.parents)
+    return any(map(privatefiles.is_private, in_etc))
 
 
 def _may_hold_data(name: str) -> bool:

@@ -9,10 +9,11 @@ import logging
 import os
 import shutil
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple, override
 
+from minik8s.images import machinelogins
 from minik8s.util.formats import gostructs
 from minik8s.util.host import programs
 from minik8s.util.linux import privileges
@@ -40,6 +41,7 @@ class LoginFile(NamedTuple):
 
     path: Path
     program: str
+    read: Callable[[Path], bytes] = Path.read_bytes
 
 
 class Login(NamedTuple):
@@ -70,7 +72,10 @@ def files(docker_defaults: Sequence[str]) -> list[LoginFile]:
     docker_folder = os.environ.get("DOCKER_CONFIG")
     docker = [f"{docker_folder}/config.json"] if docker_folder else docker_defaults
     by_program = {"docker": docker, "podman": _podman_paths()}
-    return [LoginFile(Path(os.path.expanduser(path)), name) for name, paths in by_program.items() for path in paths]
+    found = [LoginFile(Path(os.path.expanduser(path)), name) for name, paths in by_program.items() for path in paths]
+    if on_machine := machinelogins.file():
+        found.append(LoginFile(on_machine, "docker", machinelogins.read))
+    return found
 
 
 def _podman_paths() -> list[str]:
@@ -103,7 +108,7 @@ def find(login_files: Sequence[LoginFile], name: str, problems: list[str]) -> It
     seen = []
     for file in login_files:
         try:
-            config = gostructs.loads(file.path.read_bytes(), _CONFIG)
+            config = gostructs.loads(file.read(file.path), _CONFIG)
             try:
                 login = _from_helper(file, config, registry)
             except _HelperError as error:
@@ -113,7 +118,9 @@ def find(login_files: Sequence[LoginFile], name: str, problems: list[str]) -> It
         except FileNotFoundError, NotADirectoryError:
             continue
         except (OSError, ValueError, AttributeError, TypeError) as error:
-            is_in_closed_folder = not os.path.exists(file.path)  # such as root's /run/containers
+            is_in_closed_folder = isinstance(error, OSError) and not os.path.exists(
+                file.path
+            )  # such as root's /run/containers
             if not is_in_closed_folder:
                 report(f"{file.path} has no usable logins: {error}")
             continue

@@ -21,7 +21,7 @@ from typing import NamedTuple
 from minik8s.cluster.host import mountns
 from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import MOUNT_NAMESPACES
-from minik8s.util.host import system
+from minik8s.util.host import privatefiles, system
 from minik8s.util.linux import mountpoints, syscalls
 from minik8s.util.linux.privileges import has_root
 
@@ -36,6 +36,8 @@ _DIRECTORIES = {
 }
 #: Files in the machine's /etc that describe the machine, or its own kubelet. On a new node they are empty.
 _MASKED_IN_ETC = ("hostname", "hosts", "resolv.conf", "crictl.yaml", "default/kubelet", "init.d/kubelet")
+#: Directories of which a node sees nothing: the machine may be a kubeadm node itself.
+_OWN_IN_ETC = ("kubernetes", "cni")
 #: Where the machine's root is while a node's mounts are made.
 _MACHINE = "/.machine"
 
@@ -122,6 +124,33 @@ def create(namespace: str, directory: Path, furnish: Callable[[], None]) -> None
         os.close(descriptor)
 
 
+def mask_private_settings(directory: Path) -> None:
+    """Give a node that is not mounted empty files in place of those in the machine's ``/etc`` that are private.
+
+    What the node has of its own stays. So do the registries' client certificates, with which its kubelet pulls.
+    """
+    if not (directory / "root").exists():
+        _make_directories(directory.resolve())
+    upper = directory / "layers/etc/upper"
+    for path in map(Path, privatefiles.in_etc()):
+        mask = upper / path.relative_to("/etc")
+        parents = [parent for parent in reversed(mask.parents) if parent.is_relative_to(upper)]
+        is_replaced = any(os.path.islink(each) or (each.exists() and not each.is_dir()) for each in parents)
+        has_certificates = "certs.d" in path.parts or os.path.isdir(path / "certs.d")
+        if is_replaced or os.path.lexists(mask) or path.parts[2] in _OWN_IN_ETC or has_certificates:
+            continue
+        for parent in parents:
+            if not parent.exists():
+                _make_directory(parent, 0o755)
+        if path.is_dir():
+            new = mask.with_name(f".{mask.name}.new")  # without the attribute, it would show the machine's files
+            _make_directory(new, 0o700)
+            _make_opaque(new)
+            new.rename(mask)
+        else:
+            mask.touch(0o600)
+
+
 def refurnish(namespace: str, sources: list[str], furnish: Callable[[], None]) -> None:
     """Run ``furnish`` on a running node, as :func:`create` does. It may :func:`bind` the machine's ``sources``."""
 
@@ -191,9 +220,8 @@ def _make_directories(directory: Path) -> None:
     etc = directory / "layers" / "etc" / "upper"
     for name in (".", "default", "init.d", "kubernetes", "cni"):
         _make_directory(etc / name, 0o755)
-    opaque = "trusted.overlay.opaque" if has_root() else "user.overlay.opaque"
-    for name in ("kubernetes", "cni"):  # the machine may be a kubeadm node itself
-        os.setxattr(etc / name, opaque, b"y")
+    for name in _OWN_IN_ETC:
+        _make_opaque(etc / name)
     # Without root, a directory of the machine's root is writable only if the layer has it already.
     local = directory / "layers" / ("usr-local/upper" if _needs_layer("usr/local") else "usr/upper/local")
     for path in (directory / "layers/usr/upper", local, local / "bin"):
@@ -210,6 +238,11 @@ def _make_directories(directory: Path) -> None:
         with contextlib.suppress(FileExistsError):
             (root / name).symlink_to(target)
     root.rename(directory / "root")
+
+
+def _make_opaque(path: Path) -> None:
+    """Keep a directory of an upper layer from showing the machine's of the same name."""
+    os.setxattr(path, "trusted.overlay.opaque" if has_root() else "user.overlay.opaque", b"y")
 
 
 def _make_directory(path: Path, mode: int) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from pathlib import PurePosixPath
 
 from minik8s.cluster.planning import flagfiles
 from minik8s.cluster.planning.configured import configured_plan
@@ -12,6 +13,9 @@ from minik8s.cluster.state.home import Home
 from minik8s.cluster.state.spec import Spec
 from minik8s.cluster.state.variants import Rootless
 
+#: Flags of the program that starts a node's kubelet. The second ends the mount that a node of 0.8.0 has.
+USER_LOGINS = "--user-logins"
+UNMOUNT_LOGINS = "--unmount-logins"  # stored by <= 0.8.0
 API_PORT = 6443
 CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 _IN_PODS = ("etcd", "apiserver", "scheduler", "controllers", "proxy")
@@ -77,6 +81,11 @@ def plan(spec: Spec, home: Home) -> Plan:
         flags = [kubelet.namespace]
         if isinstance(spec.network, Rootless):  # it cannot return to the machine's network, and must keep it
             flags += [flag for flag in kubelet.flags if flag.startswith("--machine-registries=")]
+        if spec.config.kind:  # its nodes pull with the user's logins in every layout
+            flags.append(USER_LOGINS)
+            mounts = _by_name(kubelet).get("node-mounts", "").split(",")
+            if not any(PurePosixPath(mount.partition("=")[0]).is_relative_to("/root") for mount in mounts):
+                flags.append(UNMOUNT_LOGINS)
         result.processes.append(replace(kubelet, module="minik8s.cluster.providers.kubeadm.kubelet", flags=(*flags,)))
         if isinstance(spec.network, Rootless):  # without subordinate ids, a pod may not change the node's rules
             proxy = processes[f"proxy-{node}"]

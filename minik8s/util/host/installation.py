@@ -37,12 +37,35 @@ def packages() -> list[str]:
     return list(dict.fromkeys(os.path.realpath(path) for path in candidates if os.path.isdir(path)))
 
 
+def interpreter() -> str:
+    """Return the path of the interpreter, outside any virtual environment."""
+    return os.path.realpath(getattr(sys, "_base_executable", sys.executable))
+
+
+def needed_in(directory: str) -> list[str]:
+    """Return the parts of :func:`prefix`, or of one of :func:`packages`, that run our programs.
+
+    A checkout also has the user's kubeconfig, ``.env`` and ``.git``, and a prefix such as ``~/.local`` has anything.
+    """
+    if directory == prefix():
+        parts = [
+            os.path.dirname(interpreter()),
+            *(f"{directory}/{name}" for name in dict.fromkeys(("lib", sys.platlibdir))),
+        ]
+    elif directory in map(os.path.realpath, minik8s.__path__[1:]):
+        parts = [f"{directory}/{name}" for name in ("minik8s", *minik8s.TOP_LEVEL)]
+    else:
+        parts = [directory]
+    return [part for part in parts if os.path.exists(part)]
+
+
 def descriptions() -> str | None:
     """Return the directory of the field descriptions that ``explain`` shows, if they are installed."""
     path = os.path.realpath(f"{sys.prefix}/share/minik8s")
     return path if os.path.isdir(path) else None
 
 
-def directories() -> list[str]:
+def needed() -> list[str]:
     """Return all that a node or a pod needs in order to run our programs. No path has a symlink."""
-    return list(filter(None, (prefix(), *packages(), descriptions())))
+    parts = (part for directory in (prefix(), *packages()) for part in needed_in(directory))
+    return [os.path.realpath(path) for path in (*parts, descriptions()) if path]

@@ -5,11 +5,12 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.checkout import ROOT
 from minik8s.kubelet import nodecopy
 from minik8s.kubelet.volumes.hostpath import NodeMount
 from minik8s.kubelet.volumes.manager import VolumeFailure
 from minik8s.kubelet.volumes.ownfiles import node_files
-from minik8s.util.host import installation, system
+from minik8s.util.host import installation, privatefiles, system
 from tests.kubelet.volumes.harness import Harness
 from tests.kubelet.volumes.nodefiles import mounted, node
 
@@ -65,10 +66,31 @@ async def test_root_has_nothing_of_the_machine_to_write_to_but_the_kernel(tmp_pa
     assert found["/host/dev/shm"].host_path == f"{tmp_path}/node/host-paths/dev/shm"
 
 
-@pytest.mark.parametrize("path", ["/usr/bin", "/etc/passwd", *installation.directories()])
+@pytest.mark.parametrize("path", ["/usr/bin", "/etc/passwd", *installation.needed()])
 async def test_the_machines_programs_and_settings_are_read_only(tmp_path: Path, path: str) -> None:
     mount = (await mounted(own(tmp_path), path))[f"/host{path}"]
     assert (mount.host_path, mount.readonly) == (path, True)
+
+
+@pytest.mark.parametrize("path", [ROOT, ROOT / "pyproject.toml", installation.prefix() + "/share"])
+def test_the_users_files_beside_our_programs_are_not_the_nodes(tmp_path: Path, path: Path) -> None:
+    found = own(tmp_path).volumes.claims.host.find(str(path))
+    assert found.is_relative_to(tmp_path) or found.is_relative_to("/usr")
+
+
+@pytest.mark.root
+async def test_the_machines_private_settings_are_not_the_nodes(tmp_path: Path) -> None:
+    assert "/etc/shadow" in privatefiles.in_etc()
+    assert own(tmp_path).volumes.claims.host.find("/etc/shadow") == tmp_path / "node/host-paths/etc/shadow"
+    for parent in ("/", "/etc"):
+        assert (await mounted(own(tmp_path), parent))["/host/etc/shadow"].host_path == "/dev/null"
+
+
+async def test_a_mount_in_a_private_directory_finds_its_mount_point(tmp_path: Path, mine: Path, monkeypatch) -> None:
+    monkeypatch.setattr(privatefiles, "in_etc", lambda: ["/etc/ssl"])
+    found = await mounted(own(tmp_path, NodeMount("/etc/ssl/mine", str(mine))), "/etc")
+    assert os.listdir(found["/host/etc/ssl"].host_path) == ["mine"]
+    assert found["/host/etc/ssl/mine"].host_path == str(mine)
 
 
 def test_new_path_among_the_machines_settings_is_the_nodes(tmp_path: Path) -> None:

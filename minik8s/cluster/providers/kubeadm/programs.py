@@ -8,7 +8,6 @@ that one hostPath, and its manifest stays valid when the installation moves.
 import os
 import re
 import shutil
-import sys
 import sysconfig
 from dataclasses import dataclass, field
 from functools import partial
@@ -72,18 +71,20 @@ def find(spec: Spec) -> Installation:
 def find_own() -> Installation:
     """Locate the running interpreter and its packages."""
     prefix = own.prefix()
-    interpreter = os.path.realpath(getattr(sys, "_base_executable", sys.executable))
-    packages = own.packages()
-    libraries = [Bind(path, f"{DIRECTORY}/lib/{number}", readonly=True) for number, path in enumerate(packages)]
-    environment = f"export PYTHONPATH={':'.join(library.target for library in libraries)}"
+    libraries = {path: f"{DIRECTORY}/lib/{number}" for number, path in enumerate(own.packages())}
+    environment = f"export PYTHONPATH={':'.join(libraries.values())}"
     if sysconfig.get_config_var("Py_ENABLE_SHARED"):
         environment += f" LD_LIBRARY_PATH={_PYTHON}/lib"
 
-    mounts = [Bind(prefix, _PYTHON, readonly=True), *libraries]
+    mounts = [
+        Bind(os.path.realpath(part), os.path.normpath(f"{target}/{os.path.relpath(part, directory)}"), readonly=True)
+        for directory, target in {prefix: _PYTHON, **libraries}.items()
+        for part in own.needed_in(directory)
+    ]
     if data := own.descriptions():
         mounts.append(Bind(data, f"{DIRECTORY}/share", readonly=True))
         environment += f" MK8S_DESCRIPTIONS_DIR={DIRECTORY}/share"
-    return Installation(mounts, f"{_PYTHON}/{os.path.relpath(interpreter, prefix)}", environment)
+    return Installation(mounts, f"{_PYTHON}/{os.path.relpath(own.interpreter(), prefix)}", environment)
 
 
 def wrappers() -> list[str]:
@@ -107,7 +108,11 @@ def reinstall(installation: Installation, namespace: str) -> None:
 
 
 def are_stale() -> bool:
-    """On a node, return whether a script runs a module by a name that it has only in another release."""
+    """On a node, return whether a script runs a module by a name that it has only in another release, or the
+    node shows all of a checkout or of the interpreter's prefix.
+    """
+    if os.path.ismount(_PYTHON):  # stored by <= 0.8.0
+        return True
     current = {*_MODULES.values(), _AFTER_API}
     scripts = (Path(DIRECTORY, "bin", name) for name in _MODULES)
     return any(not current.issuperset(_MODULE.findall(script.read_text())) for script in scripts if script.is_file())

@@ -84,15 +84,6 @@ def _extra_mounts(kubelet_flags: Flags) -> list[Bind]:
     return sorted(mounts, key=lambda mount: mount.target)
 
 
-def _registry_logins(extra_mounts: list[Bind]) -> list[Bind]:
-    """Return a mount of the user's Docker logins, which ``mk8s kind`` gives its nodes in every layout."""
-    directory = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker")
-    has_own = any(Path(mount.target).is_relative_to("/root") for mount in extra_mounts)
-    if has_own or not os.path.isfile(directory / "config.json"):
-        return []
-    return [Bind(os.path.realpath(directory), "/root/.docker", readonly=True)]
-
-
 def _mount(spec: Spec, home: Home, node: str, extra_mounts: list[Bind]) -> None:
     # The kubelet's directory and the image store keep their paths: the machine's tools and the volumes name them so.
     root_dir = os.path.realpath(home.node(node))
@@ -104,7 +95,6 @@ def _mount(spec: Spec, home: Home, node: str, extra_mounts: list[Bind]) -> None:
     shared = [Bind(os.path.realpath(path), path) for path in (root_dir, images)]
     shared += [Bind(str(path), str(path)) for path in sharedlayers.directories()]  # the store links into them
     log_mount = Bind(os.path.realpath(log), initscript.LOG)
-    logins = _registry_logins(extra_mounts) if spec.config.kind else []
     installation = programs.find(spec)
 
     def furnish() -> None:
@@ -116,9 +106,11 @@ def _mount(spec: Spec, home: Home, node: str, extra_mounts: list[Bind]) -> None:
         filesystem.alias(f"{root_dir}/logs", "/var/log")
         filesystem.bind(log_mount)
         filesystem.alias(root_dir, "/var/lib/kubelet", shared=True)
-        for mount in (*logins, *extra_mounts):
+        for mount in extra_mounts:
             filesystem.bind(mount)
 
+    if spec.config.kind:
+        filesystem.mask_private_settings(filesystem.directory_of(home, node))
     filesystem.create(spec.namespace(node), filesystem.directory_of(home, node), furnish)
 
 
