@@ -7,6 +7,7 @@ from pathlib import Path
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase import logs, process
 from minik8s.images import machinelogins
+from minik8s.images.references import Reference
 from minik8s.kubeclient import Client, Config, ConfigError
 from minik8s.kubelet import containerized, nodeview
 from minik8s.kubelet.component import Kubelet
@@ -80,6 +81,12 @@ def _cni_plugins(options: Options, layout: Layout) -> Plugins | None:
     return Plugins(configurations, (*installed, *map(cnifiles.reachable, programs)), str(layout.cni_files), mounts)
 
 
+def _contacted_hosts(reference: Reference) -> list[str]:
+    from minik8s.kubelet.cri.native.imagestore import hosts  # noqa: PLC0415 - only a pull needs it
+
+    return hosts.contacted(reference)
+
+
 async def run(options: Options, world: World = MACHINE) -> int:
     """Connect to the runtime and the API server, and run a kubelet until cancelled."""
     enter(world)
@@ -103,7 +110,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
         cni=_cni_plugins(options, layout),
     )
     if options.runtime_endpoint.startswith("native"):
-        images = loopback_registry.around(images, options.machine_registries)
+        images = loopback_registry.around(images, options.machine_registries, _contacted_hosts)
     elif not containerized.is_enabled():  # a container does not see the machine's files
         images = HostFollower(images, options.runtime_endpoint)
     async with Client(config, user_agent=f"kubelet/{BUILD}", http2=True) as client:

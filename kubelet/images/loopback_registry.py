@@ -1,7 +1,8 @@
 """Pulls from registries on the host's loopback, for nodes that have their own network namespace.
 
 As upstream, ``localhost`` means the node. Only the registries listed in ``--machine-registries`` are reached through
-the host's network; otherwise anyone who can create pods could probe the host's ports.
+the host's network; otherwise anyone who can create pods could probe the host's ports. They count in an image's name,
+and as a server or a mirror in its ``hosts.toml``.
 """
 
 import asyncio
@@ -11,10 +12,13 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Protocol, runtime_checkable
 
 from minik8s.images.errors import RuntimeServiceError
-from minik8s.images.references import try_parse
+from minik8s.images.references import Reference, is_loopback, try_parse
 from minik8s.kubelet.criapi import Image, ImageService
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.util.linux import netns
+
+#: Returns the ``host:port`` of each server that decides in which network an image is pulled.
+type HostsOf = Callable[[Reference], list[str]]
 
 
 @runtime_checkable
@@ -31,10 +35,11 @@ class LoopbackRegistryImages:
     ``network`` is an open file descriptor of that namespace.
     """
 
-    def __init__(self, images: ImageService, registries: tuple[str, ...], network: int) -> None:
+    def __init__(self, images: ImageService, registries: tuple[str, ...], network: int, hosts_of: HostsOf) -> None:
         self._images = images
         self._registries = registries
         self._network = network
+        self._hosts_of = hosts_of
 
     async def list_images(self) -> list[Image]:
         return await self._images.list_images()
@@ -50,20 +55,28 @@ class LoopbackRegistryImages:
             return image_id
         reference = try_parse(image)
         if reference is not None and reference.registry in self._registries:
-            wanted: Future[None] = Future()
-            try:
-                return await asyncio.to_thread(self._pull, image, auth, wanted)
-            finally:
-                wanted.cancel()
-        if reference is None or not reference.local:
+            return await self._pull_on_machine(image, auth)
+        hosts = await asyncio.to_thread(self._hosts_of, reference) if reference else []
+        local = [host for host in hosts if is_loopback(host)]
+        if not local:
             return await self._images.pull_image(image, auth)
+        unlisted = [host for host in local if host not in self._registries]
+        if not unlisted:
+            return await self._pull_on_machine(image, auth)
         try:
             return await self._images.pull_image(image, auth)
         except RuntimeServiceError as error:
             raise RuntimeServiceError(
-                f"{error}; {reference.registry} is the node's own, not the machine's: name it below registries: in the "
+                f"{error}; {unlisted[0]} is the node's own, not the machine's: name it below registries: in the "
                 f"cluster's configuration, or bring the image with mk8s image pull {image}"
             ) from error
+
+    async def _pull_on_machine(self, image: str, auth: dict[str, str] | None) -> str:
+        wanted: Future[None] = Future()
+        try:
+            return await asyncio.to_thread(self._pull, image, auth, wanted)
+        finally:
+            wanted.cancel()
 
     def _pull(self, image: str, auth: dict[str, str] | None, wanted: Future[None]) -> str:
         """Pull an image from inside the host's network namespace, until ``wanted`` is cancelled.
@@ -91,7 +104,7 @@ class LoopbackRegistryImages:
             return pull()
 
 
-def around(images: ImageService, registries: tuple[str, ...]) -> ImageService:
+def around(images: ImageService, registries: tuple[str, ...], hosts_of: HostsOf) -> ImageService:
     """Return ``images`` wrapped so that the loopback ``registries`` are reached in the parent process's network
     namespace, which is the host's. Return it unchanged if we are already in that namespace or cannot open it.
     """
@@ -102,4 +115,4 @@ def around(images: ImageService, registries: tuple[str, ...]) -> ImageService:
     if os.fstat(network).st_ino == os.stat("/proc/self/ns/net").st_ino:
         os.close(network)
         return images
-    return LoopbackRegistryImages(images, registries, network)
+    return LoopbackRegistryImages(images, registries, network, hosts_of)

@@ -49,11 +49,7 @@ class Reference:
     @property
     def local(self) -> bool:
         """Whether the registry is on loopback, and so may use plain HTTP, as in Docker."""
-        host = _PORT.sub("", self.host).strip("[]")
-        try:
-            return host == "localhost" or ipaddress.ip_address(host).is_loopback
-        except ValueError:  # a name, also one that begins like an address
-            return False
+        return is_loopback(self.host)
 
 
 def parse(text: str) -> Reference:
@@ -97,3 +93,12 @@ def try_parse(text: str) -> Reference | None:
 
 def _invalid(text: str, detail: str = "") -> InvalidReference:
     return InvalidReference(f'couldn\'t parse image name "{text}": invalid reference format{detail}')
+
+
+def is_loopback(server: str) -> bool:
+    """Return whether ``host[:port]`` is on loopback."""
+    host = _PORT.sub("", server).strip("[]")
+    try:
+        return host == "localhost" or ipaddress.ip_address(host).is_loopback
+    except ValueError:  # a name, also one that begins like an address
+        return False

@@ -10,7 +10,9 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.images.errors import RuntimeServiceError
+from minik8s.images.references import parse
 from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
+from minik8s.kubelet.cri.native.imagestore import hosts
 from minik8s.kubelet.cri.native.imagestore.store import ImageStore
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.criapi import ImageService
@@ -44,9 +46,9 @@ async def test_listed_host_loopback_registry_is_reachable_from_the_node(machine:
         with pytest.raises(
             RuntimeServiceError, match="is the node's own, not the machine's: name it below registries:"
         ):
-            await LoopbackRegistryImages(images, (), machine).pull_image(name)
+            await LoopbackRegistryImages(images, (), machine, hosts.contacted).pull_image(name)
         assert registry.requests == [], "nobody knocks at ports of the machine by naming an image"
-        nearby = LoopbackRegistryImages(images, (f"localhost:{registry.port}",), machine)
+        nearby = LoopbackRegistryImages(images, (f"localhost:{registry.port}",), machine, hosts.contacted)
         assert await nearby.pull_image(name) == image.config_digest
         assert await nearby.image_status(name)
 
@@ -62,12 +64,37 @@ async def test_a_cancelled_pull_stops_in_its_thread(machine):
             stopped.set()
             raise
 
-    images = LoopbackRegistryImages(SimpleNamespace(pull_image=pull_slowly), ("localhost:5001",), machine)
+    images = LoopbackRegistryImages(
+        SimpleNamespace(pull_image=pull_slowly), ("localhost:5001",), machine, hosts.contacted
+    )
     pull = asyncio.create_task(images.pull_image("localhost:5001/slow:1"))
     await eventually_async(begun.is_set, "the pull begins")
     pull.cancel()
     await eventually_async(stopped.is_set, "the pull stops")
 
 
+@pytest.mark.parametrize("settings", ['server = "http://{}"', '[host."http://{}"]'], ids=["server", "mirror"])
+async def test_listed_registry_also_serves_the_names_whose_hosts_toml_leads_to_it(
+    machine, images, settings, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(hosts, "CERTIFICATES", (str(tmp_path / "certs.d"),))
+    async with FakeRegistry() as registry:
+        image = build([tar_of(("f", b"x"))])
+        registry.add("app", "1", image)
+        address = f"localhost:{registry.port}"
+        (tmp_path / "certs.d/shop.test").mkdir(parents=True)
+        (tmp_path / "certs.d/shop.test/hosts.toml").write_text(settings.format(address))
+        syscalls.unshare(syscalls.CLONE_NEWNET)
+        nearby = LoopbackRegistryImages(images, (address,), machine, hosts.contacted)
+        assert await nearby.pull_image("shop.test/app:1") == image.config_digest
+
+
+def test_a_mirror_for_all_names_does_not_take_any_name_to_the_machines_network(tmp_path, monkeypatch):
+    monkeypatch.setattr(hosts, "CERTIFICATES", (str(tmp_path),))
+    (tmp_path / "_default").mkdir()
+    (tmp_path / "_default/hosts.toml").write_text('[host."http://localhost:5001"]')
+    assert hosts.contacted(parse("shop.test/app")) == ["shop.test"]
+
+
 def test_image_service_is_not_wrapped_when_the_node_shares_the_host_network(images: ImageService) -> None:
-    assert around(images, ()) is images
+    assert around(images, (), hosts.contacted) is images

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 from minik8s.images.errors import RuntimeServiceError
 from minik8s.images.references import Reference
@@ -85,6 +86,20 @@ def servers(reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
     if _mounted_authorities() and not reference.local:
         return [], Endpoint(f"https://{reference.host}/v2")
     return [], None
+
+
+def contacted(reference: Reference) -> list[str]:
+    """Return the ``host:port`` of an image's mirrors and server. Raises RuntimeServiceError.
+
+    The mirrors of ``_default`` are left out, unless it names the server too: that is then any host that a pod names.
+    """
+    mirrors, server = servers(reference)
+    own = urlsplit(server.url).netloc if server else reference.host
+    folders = (Path(os.path.expanduser(root), name) for root in CERTIFICATES for name in _folders(reference.registry))
+    is_named = any(os.path.isdir(nodeview.find(folder)) for folder in folders if folder.name != "_default")
+    if own == reference.host and not is_named:
+        return [own]
+    return [*(urlsplit(mirror.url).netloc for mirror in mirrors), own]
 
 
 def _mounted_authorities() -> list[Path]:
