@@ -1,5 +1,8 @@
 """The pytest plugin of ``--mk8s-simulate``: overrides the fixture that starts the clusters of :mod:`testing.plugin`."""
 
+# Older releases of pytest and pluggy evaluate the annotations of hooks and fixtures.
+from __future__ import annotations  # noqa: TID251
+
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 

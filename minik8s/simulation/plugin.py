@@ -1,5 +1,8 @@
 """The pytest plugin for simulated clusters. Every pytest run loads it, so it imports nothing until a test needs one."""
 
+# Older releases of pytest and pluggy evaluate the annotations of hooks and fixtures.
+from __future__ import annotations  # noqa: TID251
+
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 

@@ -1,5 +1,8 @@
 """The pytest plugin. Every pytest run loads it, so it imports next to nothing until a test requests a cluster."""
 
+# Older releases of pytest and pluggy evaluate the annotations of hooks and fixtures.
+from __future__ import annotations  # noqa: TID251
+
 import copy
 import os
 import sys
