@@ -92,7 +92,7 @@ def test_real_pods_are_refused_in_one_sentence(mac, arguments):
 def test_doctor_says_what_works(mac):
     output = mac.mk8s("doctor")
     assert NO_CONTAINERS in output
-    assert "mk8s up --hollow-nodes 1 will run" in output
+    assert "mk8s up --hollow-nodes 1 will start a cluster here, but:" in output
 
 
 @pytest.mark.long
