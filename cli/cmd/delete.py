@@ -75,7 +75,8 @@ async def delete(session: Session, options: DeleteOptions) -> int:
         print_error("Warning: deleting cluster-scoped resources, not scoped to the provided namespace")
 
     terminating = await delete_all(session, options, items, failures, ignore_not_found=options.ignore_not_found)
-    if options.wait and options.grace_period != 0:
+    # After a failure the rest may never go, as a claim whose pod was not deleted.
+    if options.wait and options.grace_period != 0 and not failures.any:
         await wait_until_gone(session, terminating, options.timeout)
     return failures.report()
 

@@ -278,6 +278,13 @@ def test_delete_waits_until_the_object_is_gone(commands: Commands) -> None:
     assert commands.mk8s("delete", "cm", "gone", "--ignore-not-found") == ""
 
 
+def test_delete_reports_a_failure_instead_of_waiting_for_the_rest(commands: Commands) -> None:
+    held = "{apiVersion: v1, kind: ConfigMap, metadata: {name: held, finalizers: [example.com/hold]}}"
+    commands.mk8s("create", "-f", "-", stdin=held)
+    assert '"absent" not found' in commands.mk8s("delete", "cm", "absent", "held", ok=False)
+    commands.mk8s("patch", "cm", "held", "-p", '{"metadata": {"finalizers": null}}')
+
+
 def test_connection_flags_work_without_a_kubeconfig(commands: Commands, tmp_path: Any) -> None:
     config = Config.load(str(commands.server.kubeconfig))
     files = {"certificate-authority": config.ca, "client-certificate": config.cert, "client-key": config.key}
