@@ -142,32 +142,6 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
         yield made
 
 
-def test_a_stopped_cluster_is_resumed_with_its_objects(shared: Running) -> None:
-    shared.kubectl("create", "configmap", "kept", "--from-literal=a=b")
-    uid = shared.get("namespace", "default")["metadata"]["uid"]
-    shared.down()
-    assert shared.mk8s("status", "--name", shared.name, check=False).returncode == 1
-    assert "resuming" in shared.up().stdout
-    assert shared.get("configmap", "kept")["data"] == {"a": "b"}
-    assert shared.get("namespace", "default")["metadata"]["uid"] == uid
-
-
-def test_after_kill_9_of_everything_up_brings_all_objects_back(shared: Running) -> None:
-    shared.kubectl("create", "configmap", "survivor", "--from-literal=a=b")
-    # The guard first: it would start a new supervisor half a second after the old one's death.
-    shared.kill_supervision()
-    for name in shared.home.processes_recorded():
-        shared.record(name).kill(signal.SIGKILL)
-    eventually(
-        lambda: not any(shared.record(n).alive for n in shared.home.processes_recorded()), "everything is dead", 10
-    )
-    assert shared.mk8s("status", "--name", shared.name, check=False).returncode == 1
-    said = shared.up().stdout
-    assert "ended unexpectedly (stale pid files" in said
-    assert shared.get("configmap", "survivor")["data"] == {"a": "b"}
-    shared.assert_healthy()
-
-
 def test_status_reports_a_dead_supervisor_and_up_adopts_the_processes(shared: Running) -> None:
     before = {row["name"]: row["pid"] for row in shared.status()["processes"]}
     shared.kill_supervision()

@@ -19,17 +19,18 @@ from tests.lives.guarantees import DONE, KEPT, PURGED, UNTOUCHED, NotYet, requir
 from tests.lives.machines import sh
 
 PRIVATE = "the user's private text"
+#: The policy of the chain FORWARD outlasts a cluster, as the manual says, and /run/docker is the engine's.
 _SYSTEM_STATE = """
 ip -o link | cut -d: -f2; ip -br -4 address; ip -4 route; ip rule; nft list tables | grep -vE ' (filter|nat|mangle|raw)$' || true
-for save in iptables-save ip6tables-save; do $save | grep -v -e '^[#*]' -e '^COMMIT' -e '^:[A-Z]* ACCEPT' || true; done
+for save in iptables-save ip6tables-save; do $save | grep -v -e '^[#*]' -e '^COMMIT' -e '^:[A-Z]* ACCEPT' -e ^:FORWARD || true; done
 findmnt --raw --noheadings --output TARGET | grep -E '^/(tmp|var/tmp|run|dev/shm)/'
 find /run /dev/shm /var/tmp /tmp '(' -path /tmp/life -o -path /run/docker ')' -prune -o \\
     -xdev ! -type d ! -name '*lock' ! -path '/run/mount/*' -print
 find /sys/fs/cgroup -mindepth 3 -type d
 [ ! -e /run/docker.sock ] || curl --silent --unix-socket /run/docker.sock 'localhost/containers/json?all=1'
 """
-#: What a home holds without a cluster: the record of having had one, and discovery as kubectl caches it.
-_LASTING_FILES = re.compile(r"\.kube/cache/.*|\.mk8s/\.homes|\.local/share/mk8s/images/.*lock")
+#: What a home holds without a cluster: backups, the record of having had one, and discovery as kubectl caches it.
+_LASTING_FILES = re.compile(r"mark-\d+\.tgz|\.kube/cache/.*|\.mk8s/\.homes|\.local/share/mk8s/images/.*lock")
 
 
 def ready_nodes(cluster):

@@ -42,6 +42,8 @@ class Operation:
     #: It is drawn only with all features of ``needs``, and with none of ``excludes``.
     needs: str = ""
     excludes: str = ""
+    #: With this feature it is refused, which says nothing about the life's other features.
+    refused_with: str = ""
 
     def fits(self, features):
         return features >= set(self.needs.split()) and features.isdisjoint(self.excludes.split())
@@ -73,8 +75,7 @@ def _has_started(life):
     cluster = life.cluster
     cluster.is_running = True
     local = set(cluster.state.nodes) - {"second"}
-    ready = checks.ready_nodes(cluster)
-    if not ready >= local and not life.step.fault:
+    if not life.step.fault and not (ready := checks.ready_nodes(cluster)) >= local:
         raise Late(DONE, f"up has returned, but of {sorted(local)} only {sorted(ready)} are Ready")
 
 
@@ -109,9 +110,7 @@ def _build(life, tag, run):
 @operation("up", "kind", needs_it_running=False, is_beside_a_client=False, weight=0)
 def create(life):
     """Create the cluster with its applications. This is the first step of every life."""
-    settings = features.cluster_file(life.features, life.first.home)
-    if any(step.fault == faults.FULL_DISK for step in life.life.steps):  # else nodes stay tainted for minutes
-        settings = features.merged(settings, {"flags": {"kubelet": {"eviction-pressure-transition-period": "1s"}}})
+    settings = features.merged(features.cluster_file(life.features, life.first.home), life.common_settings)
     state = State(features.node_names(life.features), settings, has_registry=life.has("registry"))
     cluster = Cluster("default" if life.has("default-name") else "shop", life.first, state)
     life.switch_to(cluster)
@@ -171,6 +170,7 @@ def down(life):
 @operation("up", needs_it_running=False, is_beside_a_client=False, weight=2)
 def resume(life):
     stop(life)
+    life.refused("status", "the cluster is stopped")
     life.do("up")
     _has_started(life)
 
@@ -191,7 +191,9 @@ def crash(life):
         record.kill(signal.SIGKILL)
     life.result.commands.append("# SIGKILL to each process that has a pid file")
     soon(lambda: not life.cluster.processes(), DONE, "the processes have died")
-    life.do("up")
+    life.refused("status", "no component runs")
+    output = life.do("up")
+    require(life.step.fault or "ended unexpectedly" in output, DONE, f"up does not tell of the crash:\n{output}")
     _has_started(life)
 
 
@@ -283,7 +285,12 @@ def rotate_key(life):
 
 
 @operation(
-    "up", needs="root", excludes="joined published", needs_it_running=False, is_beside_a_client=False, weight=0.7
+    "up",
+    needs="root",
+    excludes="listen kubeadm kind external",
+    needs_it_running=False,
+    is_beside_a_client=False,
+    weight=0.7,
 )
 def move_subnet(life):
     stop(life)
@@ -547,7 +554,14 @@ def _start_copy(life, original):
         life.switch_to(original)
 
 
-@restoring("backup restore", needs_it_running=False, commands_with_faults=2, weight=2, excludes=_SHARED_STORE)
+@restoring(
+    "backup restore",
+    needs_it_running=False,
+    commands_with_faults=2,
+    weight=2,
+    excludes=_SHARED_STORE,
+    refused_with="host-path",
+)
 def backup_copy(life):
     original = life.cluster
     file, state = _a_backup(life)
@@ -556,7 +570,7 @@ def backup_copy(life):
     _start_copy(life, original)
 
 
-@restoring("up", needs_it_running=False, excludes=f"no-subids {_SHARED_STORE}")
+@restoring("up", needs_it_running=False, excludes=f"no-subids {_SHARED_STORE}", refused_with="host-path")
 def folder_copy(life):
     original = life.cluster
     stop(life)

@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import json
 import os
+import re
 import shlex
 import shutil
 import sys
@@ -58,6 +59,10 @@ class Player:
         self.set_aside = []
         self.marks = []
         self.step = Step("create")
+        #: For both clusters. By default, a node stays tainted for minutes after its disk was full.
+        self.common_settings = {}
+        if any(step.fault == faults.FULL_DISK for step in life.steps):
+            self.common_settings = {"flags": {"kubelet": {"eviction-pressure-transition-period": "1s"}}}
         self._users_files = {}
         self._commands_until_fault = -1
         self._may_abandon = False
@@ -224,7 +229,7 @@ class Player:
             if remedy := advice.remedy(text := source()):
                 failed = done.command.removeprefix("mk8s ")
                 is_the_same = remedy.is_repetition and find(remedy.arguments.split())[0] == find(failed.split())[0]
-                if is_the_same and ("with the same flags" in text or "FILE" in remedy.arguments):
+                if is_the_same and re.search("with the same flags|with its token|--config FILE", text):
                     remedy = remedy._replace(arguments=failed)
                 followed = self.follow(remedy, machine)
                 if followed.code:
@@ -331,7 +336,8 @@ class Player:
         """Start the second cluster. It comes first, so it has the default name and ports that a slip would reach."""
         nodes = ["node-1"] if self.has("neighbour") else []
         self.switch_to(Cluster("other" if self.has("default-name") else "default", self.first, State(nodes, {})))
-        self.mk8s(f"up --nodes {len(nodes)}")
+        config = f" --config {self.write('other.yaml', self.common_settings)}" if self.common_settings else ""
+        self.mk8s(f"up --nodes {len(nodes)}{config}")
         self.cluster.is_running = True
         if nodes:
             application.deploy(self.cluster, "app", nodes[0], ["data"], [])
@@ -372,6 +378,13 @@ class Player:
             self._check_bystanders()
             if self.clusters:
                 self.switch_to(self.clusters[-1])
+        if any(step.fault == faults.KILL for step in self.life.steps):  # the command could not say what it set aside
+            for machine in (self.first, self.second):
+                for folder in machine.clusters.glob(".replaced/*/*/"):
+                    variable = f"MK8S_HOME={shlex.quote(str(folder.parent))} "
+                    self.set_aside.append(
+                        (machine, advice.Advice(variable, f"down --name {folder.name} --purge", False))
+                    )
         for machine, command in dict.fromkeys(self.set_aside):
             done = self.follow(command, machine)
             require(done.code == 0, ADVICE, f"what was set aside cannot be deleted: {done}")

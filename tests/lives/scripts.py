@@ -92,7 +92,7 @@ def from_seed(seed, steps=3):
     weights = {name: operation.weight for name, operation in OPERATIONS.items() if operation.fits(features)}
     drawn = [_step(draw, name, 0.55) for name in draw.choices(list(weights), weights.values(), k=steps)]
     creation = _step(draw, "create", 0.15)
-    return Life(features, (creation, *drawn) if creation.fault else tuple(drawn))
+    return Life(features, (creation, *drawn) if creation.fault and "previous" not in features else tuple(drawn))
 
 
 def _features_for(feature, operation):
@@ -109,7 +109,11 @@ PAIRS = frozenset((each, other) for each in FEATURES for other in OPERATIONS if 
 
 
 def pairs_of(features, operations):
-    return {(feature, operation) for feature in features for operation in operations}
+    pairs = set()
+    for operation in operations:
+        refusing = OPERATIONS[operation].refused_with
+        pairs |= {(feature, operation) for feature in ([refusing] if refusing in features else features)}
+    return pairs
 
 
 def covering(missing, seed=0, steps=8, chance_of_fault=0.25):
@@ -133,7 +137,7 @@ def _candidate(draw, missing, steps):
     wanted = sorted({name for name, _ in missing})
     for name in draw.sample(wanted, len(wanted)):
         more = with_feature(features, name)
-        if more and OPERATIONS[first].fits(_completed(more)):
+        if more and OPERATIONS[first].fits(_completed(more)) and (feature, first) in pairs_of(more, [first]):
             features = more
     features = _completed(features)
     gains = {name: len(pairs_of(features, [name]) & missing) for name in OPERATIONS if OPERATIONS[name].fits(features)}
