@@ -90,7 +90,7 @@ def _python(uv: str, downloads: Path) -> str:
         if (found := run("find", "--system", **variables)).returncode == 0:
             return found.stdout.rstrip("\n")
     print(f"mk8s: there is no Python {VERSION}; downloading it into {downloads}")
-    result = run("install", "--no-bin", **ours)
+    result = run("install", "--quiet", "--no-bin", **ours)
     if result.returncode or (result := run("find", "--system", "--managed-python", **ours)).returncode:
         raise LookupError(f"mk8s needs Python {VERSION}, which uv could not download ({_cause(result)}): {_GET_PYTHON}")
     return result.stdout.rstrip("\n")
