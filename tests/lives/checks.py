@@ -177,7 +177,7 @@ def nothing_is_left(machine, state_before, users_files):
     )
     require(not changes, PURGED, f"the machine {machine.name} has changed:\n  " + "\n  ".join(changes[:20]))
     paths = {folder / name for folder, _, names in machine.home.walk() for name in names} - set(users_files)
-    paths |= set(machine.clusters.glob("[!.]*/"))
+    paths |= {folder for top in machine.clusters.glob("[!.]*/") for folder, inner, _ in top.walk() if not inner}
     names = sorted(str(path.relative_to(machine.home)) for path in paths)
     left = [name for name in names if not _LASTING_FILES.fullmatch(name) and Path(name).parts[0] != "site"]
     require(not left, PURGED, f"{len(left)} files are left on {machine.name}: {left[:10]}")

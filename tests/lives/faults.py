@@ -129,7 +129,11 @@ def await_restarts(cluster):
         running = cluster.processes()
         if "supervisor" not in running:
             return True
-        return running.keys() >= set(cluster.home.processes_recorded()) and cluster.api.get("/readyz")
+        if not (running.keys() >= set(cluster.home.processes_recorded()) and cluster.api.get("/readyz")):
+            return False
+        nodes = cluster.api.get("/api/v1/nodes")["items"]
+        conditions = [each for node in nodes for each in node["status"].get("conditions", ())]
+        return not any(each["type"] == "DiskPressure" and each["status"] == "True" for each in conditions)
 
     with contextlib.suppress(Late):  # the checks will say what is missing
-        soon(has_recovered, "", "it has recovered", 15)
+        soon(has_recovered, "", "it has recovered", 25)

@@ -122,10 +122,11 @@ def create(life):
 def _create(life, cluster):
     state = cluster.state
     settings = state.settings
+    run = life.mk8s if life.has("joined") and life.step.number % 4 >= 2 else life.do  # the join then gets the fault
     if life.has("kind"):
         life.do(f"kind create cluster {_config_flag(life, settings)}", is_done=lambda: _is_usable(life, state.nodes))
     else:
-        life.do(f"up {_config_flag(life, settings)} {shlex.join(features.flags(life.features))}")
+        run(f"up {_config_flag(life, settings)} {shlex.join(features.flags(life.features))}")
     _has_started(life)
     if life.has("linked"):
         volumes = shlex.quote(str(cluster.home.node("node-1") / "local-volumes"))
@@ -143,7 +144,7 @@ def _create(life, cluster):
     if life.has("webhook"):
         application.deploy_webhook(cluster, state.nodes[0])
     if life.has("joined"):
-        _join(life, life.mk8s)
+        _join(life, life.do)
         application.deploy(cluster, "remote", "second", ["remote"], [], image)
 
 
@@ -705,7 +706,7 @@ def _join_again(life):
         _join(life, life.mk8s)
 
 
-@operation("join", "token create", needs="joined", weight=4)
+@operation("join", "token create", needs="joined", excludes="control-plane", weight=4)
 def join(life):
     _join(life, life.do)
 
@@ -828,7 +829,8 @@ def image_rm(life):
 
 
 def _a_component(life):
-    return _choose(life, ["etcd-0", "apiserver-0", "controllers", f"kubelet-{life.cluster.state.nodes[0]}"])
+    names = {"etcd-0", "apiserver-0", "controllers", f"kubelet-{life.cluster.state.nodes[0]}"}
+    return _choose(life, names - {"etcd-0"} if life.has("external") else names)
 
 
 @operation("kill", commands_with_faults=0)
