@@ -116,6 +116,9 @@ def create(life):
     life.switch_to(cluster)
     with life.using(surroundings.PREVIOUS if life.has("previous") else life.checkout):
         _create(life, cluster)
+    if life.has("previous"):  # its trial of wireguard-go may leave a socket
+        for machine in (life.first, life.second):
+            machines.sh("rm -f /run/wireguard/wg-[0-9]*.sock", machine.enter)
     life.created = cluster
 
 
