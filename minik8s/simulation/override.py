@@ -1,7 +1,7 @@
 """The pytest plugin of ``--mk8s-simulate``: overrides the fixture that starts the clusters of :mod:`testing.plugin`."""
 
-# Older releases of pytest and pluggy evaluate the annotations of hooks and fixtures.
-from __future__ import annotations  # noqa: TID251
+# Older releases of pytest and pluggy evaluate the annotations of hooks and fixtures, so some are quoted.
+# ruff: noqa: UP037
 
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(scope="session")
-def _clusters(request: pytest.FixtureRequest) -> Iterator[Callable[[dict[str, Any]], SimulatedCluster]]:
+def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, Any]], SimulatedCluster]]":
     started: dict[str, SimulatedCluster] = {}
 
     def get(shape: dict[str, Any]) -> SimulatedCluster:

@@ -1,7 +1,7 @@
 """The pytest plugin for simulated clusters. Every pytest run loads it, so it imports nothing until a test needs one."""
 
-# Older releases of pytest and pluggy evaluate the annotations of hooks and fixtures.
-from __future__ import annotations  # noqa: TID251
+# Older releases of pytest and pluggy evaluate the annotations of hooks and fixtures, so some are quoted.
+# ruff: noqa: UP037
 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
@@ -21,7 +21,7 @@ _MARKER = (
 )
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
+def pytest_addoption(parser: "pytest.Parser") -> None:
     """Add ``--mk8s-simulate`` and ``--mk8s-seed``."""
     group = parser.getgroup("minik8s")
     group.addoption(
@@ -30,7 +30,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--mk8s-seed", type=int, metavar="SEED", help="the seed of every simulated cluster")
 
 
-def pytest_configure(config: pytest.Config) -> None:
+def pytest_configure(config: "pytest.Config") -> None:
     """Register the marker and, with ``--mk8s-simulate``, the fixtures that replace the real clusters."""
     config.addinivalue_line("markers", _MARKER)
     if config.getoption("--mk8s-simulate"):
@@ -42,7 +42,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.fixture
-def simulated_cluster(request: pytest.FixtureRequest) -> Iterator[SimulatedCluster]:
+def simulated_cluster(request: pytest.FixtureRequest) -> "Iterator[SimulatedCluster]":
     """A new cluster for this test alone, in virtual time, with the methods of the ``cluster`` fixture."""
     if TOO_OLD:
         pytest.fail(TOO_OLD, pytrace=False)

@@ -1,7 +1,7 @@
 """The pytest plugin. Every pytest run loads it, so it imports next to nothing until a test requests a cluster."""
 
-# Older releases of pytest and pluggy evaluate the annotations of hooks and fixtures.
-from __future__ import annotations  # noqa: TID251
+# Older releases of pytest and pluggy evaluate the annotations of hooks and fixtures, so some are quoted.
+# ruff: noqa: UP037
 
 import copy
 import os
@@ -72,7 +72,7 @@ if _hook := next((finder for finder in sys.meta_path if hasattr(finder, "mark_re
     sys.meta_path.insert(sys.meta_path.index(_hook), _PlainFinder)
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
+def pytest_addoption(parser: "pytest.Parser") -> None:
     """Add the ``--mk8s-`` options. The prefix avoids a clash with options such as ``--cluster`` in a project's
     ``conftest.py``.
     """
@@ -122,7 +122,7 @@ def pytest_load_initial_conftests(args: list[str]) -> None:
 
 
 @hookimpl(specname="pytest_load_initial_conftests")
-def pytest_before_initial_conftests(args: list[str], early_config: pytest.Config) -> None:
+def pytest_before_initial_conftests(args: list[str], early_config: "pytest.Config") -> None:
     """Note the developer's environment, and start the cluster if it is wanted before collection."""
     early_config.stash[_inherited] = dict(os.environ)
     options = copy.copy(early_config.known_args_namespace)
@@ -163,7 +163,7 @@ def _arguments(options: Any, shape: dict[str, Any]) -> dict[str, Any]:
     return shape if options.mk8s_faults is None else {**shape, "faults": True}
 
 
-def pytest_report_header(config: pytest.Config) -> list[str]:
+def pytest_report_header(config: "pytest.Config") -> list[str]:
     """Show the seed of the faults, and the versions if one was chosen, at the start of a run."""
     lines = [] if (seed := _seed(config)) is None else [f"minik8s: injecting faults with --mk8s-faults={seed}"]
     if version := config.getoption("--mk8s-kubernetes-version"):
@@ -173,7 +173,7 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
     return lines
 
 
-def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
+def pytest_terminal_summary(terminalreporter: Any, config: "pytest.Config") -> None:
     """Say how many faults struck in a run with ``--mk8s-faults``, and why if none did. On macOS, say that pods were
     hollow.
     """
@@ -198,7 +198,7 @@ def _seed(config: pytest.Config) -> int | None:
     return None if seed is None else int(seed)
 
 
-def pytest_configure(config: pytest.Config) -> None:
+def pytest_configure(config: "pytest.Config") -> None:
     config.addinivalue_line("markers", _MARKER)
     try:
         timeouts.scaled(1)
@@ -214,7 +214,7 @@ def pytest_configure(config: pytest.Config) -> None:
         )
 
 
-def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+def pytest_generate_tests(metafunc: "pytest.Metafunc") -> None:
     """Parametrize the ``cluster`` fixture with the marker's arguments, so that pytest groups tests that need the same
     cluster.
     """
@@ -232,7 +232,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 @pytest.fixture(scope="session")
-def _clusters(request: pytest.FixtureRequest) -> Iterator[Callable[[dict[str, Any]], Cluster]]:
+def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, Any]], Cluster]]":
     """Provide a function that returns the cluster for given marker arguments, started on first use. All stop with the
     session.
     """
@@ -269,7 +269,7 @@ def _clusters(request: pytest.FixtureRequest) -> Iterator[Callable[[dict[str, An
 
 
 @pytest.fixture(scope="session")
-def cluster(request: pytest.FixtureRequest, _clusters: Callable[[dict[str, Any]], Cluster]) -> Iterator[Cluster]:
+def cluster(request: pytest.FixtureRequest, _clusters: "Callable[[dict[str, Any]], Cluster]") -> "Iterator[Cluster]":
     """A running Kubernetes cluster, shared by the session, with methods such as ``apply``, ``wait_for``, ``kubectl``
     and ``kill``.
     """
@@ -282,45 +282,45 @@ def cluster(request: pytest.FixtureRequest, _clusters: Callable[[dict[str, Any]]
 
 
 @pytest.fixture
-def namespace(request: pytest.FixtureRequest, cluster: Cluster) -> Iterator[str]:
+def namespace(request: pytest.FixtureRequest, cluster: "Cluster") -> Iterator[str]:
     """The name of a new namespace, which is the cluster's default namespace during this test."""
     with cluster.fresh_namespace(request.node.name) as name:
         yield name
 
 
 @pytest.fixture
-def clock(cluster: Cluster) -> Clock:
+def clock(cluster: "Cluster") -> "Clock":
     """The cluster's wall clock, which tests can advance: ``clock.advance(hours=24)``."""
     return cluster.clock
 
 
 @pytest.fixture
-def kubectl(cluster: Cluster, namespace: str) -> Callable[..., str]:
+def kubectl(cluster: "Cluster", namespace: str) -> Callable[..., str]:
     """A function that runs kubectl in the test's namespace and returns its output: ``kubectl("get", "pods")``."""
     return cluster.kubectl
 
 
 @pytest.fixture
-def kubernetes_client(cluster: Cluster, namespace: str) -> Any:
+def kubernetes_client(cluster: "Cluster", namespace: str) -> Any:
     """An ApiClient of the official Python client, connected to the cluster."""
     with clients.kubernetes(cluster) as client:
         yield client
 
 
 @pytest.fixture
-def kr8s_client(cluster: Cluster, namespace: str) -> Any:
+def kr8s_client(cluster: "Cluster", namespace: str) -> Any:
     """A kr8s Api, connected to the cluster and using the test's namespace."""
     return clients.kr8s(cluster)
 
 
 @pytest.fixture
-def lightkube_client(cluster: Cluster, namespace: str) -> Any:
+def lightkube_client(cluster: "Cluster", namespace: str) -> Any:
     """A lightkube Client, connected to the cluster and using the test's namespace."""
     return clients.lightkube(cluster)
 
 
 @pytest.fixture
-def httpx_client(cluster: Cluster) -> Any:
+def httpx_client(cluster: "Cluster") -> Any:
     """An httpx Client with the API server's address and credentials."""
     with clients.httpx(cluster) as client:
         yield client
@@ -422,7 +422,7 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
 
 
 @hookimpl(wrapper=True)
-def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object], request: pytest.FixtureRequest) -> Iterator[None]:
+def pytest_fixture_setup(fixturedef: "pytest.FixtureDef[object]", request: pytest.FixtureRequest) -> Iterator[None]:
     """Tear a fixture down against the cluster that it was set up against, whichever test is the last."""
     if _run_environment not in request.config.stash:
         return (yield)
@@ -447,7 +447,7 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
 
 
 @hookimpl(wrapper=True)
-def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Iterator[None]:
+def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") -> Iterator[None]:
     """Attach the programs' output, and the cluster's events and logs, since the previous test to a failure's report."""
     report: Any = yield
     cluster = _cluster_of(item)
