@@ -20,9 +20,10 @@ _LOADED_FOR_ALL = ("tests/conftest.py", "tests/cleanlogs.py")
 _PLUGINS = ("minik8s/testing/plugin.py", "minik8s/simulation/plugin.py")
 #: The root conftest loads these, but they act only on a test or a run that asks for them.
 _ON_REQUEST = (*_PLUGINS, "tests/hostile.py")
-#: Files whose strings name other files only to order, select or preload them.
+#: Files whose strings name other files only to order, select, install or preload them.
 _CATALOGUES = (
     "minik8s/cluster/processes/zygote.py",
+    "minik8s/installer/program.py",
     "tests/affected.py",
     "tests/forks.py",
     "tests/selection.py",

@@ -103,7 +103,7 @@ def test_the_quick_tier_has_tests_of_every_package():
         *(path.parent.name.lstrip("_") for path in REPOSITORY.glob("minik8s/*/__init__.py")),
     }
     tested = {file.split("/")[1] for matched in files.values() for file in matched}
-    assert packages - tested == {"testing"}, "the real cluster's test uses minik8s.testing"
+    assert packages - tested == {"testing", "testserver"}, "the real cluster's test uses these two"
 
 
 def test_every_pattern_of_a_tier_matches_a_test():
