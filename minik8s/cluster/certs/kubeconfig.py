@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import copy
+import itertools
 import logging
 import os
 import re
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
+#: The names under which we merge a cluster.
+_ENTRY_NAME = re.compile(r"\b(?:mk8s|kind)-[\w.-]+")
 #: Section -> the key of an entry's fields, and the fields that cannot stay beside the ones that we set.
 _SUPERSEDED = {
     "clusters": ("cluster", ("certificate-authority", "insecure-skip-tls-verify")),
@@ -293,23 +296,20 @@ def forget(home: Home) -> None:
     entry = _own_cluster(home)
     if not entry or entry["cluster"]["server"] == NO_SERVER:  # then the merged entries are its original's
         return
-    entries = [entry]
+    servers = {entry["cluster"]["server"]}
     with contextlib.suppress(ClusterError, OSError, KeyError):  # a damaged cluster is purged too
-        spec = Spec.load(home)
-        if kind_name := spec.config.kind.get("name"):
-            entries.append({**entry, "name": f"kind-{kind_name}"})
-        # It may have been merged before there was an API load balancer.
-        entries += [{**each, "cluster": {**each["cluster"], "server": spec.api_url()}} for each in entries]
+        servers.add(Spec.load(home).api_url())  # it may have been merged before there was an API load balancer
     for file in _user_files():
-        if file.resolve().is_relative_to(home.path.resolve()):  # it is purged too
-            continue
         text = file.read_text(errors="replace")
+        is_purged_too = file.resolve().is_relative_to(home.path.resolve())
+        if is_purged_too or not (entry["name"] in text or entry["cluster"]["certificate-authority-data"] in text):
+            continue
         try:
-            for each in entries:
-                if each["name"] in text:
-                    unmerge(file, each)
+            # Its CA and its port identify the cluster, which may have had another name when it was merged.
+            for name, server in itertools.product(set(_ENTRY_NAME.findall(text)), servers):
+                unmerge(file, {"name": name, "cluster": entry["cluster"] | {"server": server}})
         except (ClusterError, OSError) as error:
-            log.warning("%s stays in %s: %s", each["name"], file, error)
+            log.warning("%s stays in %s: %s", entry["name"], file, error)
 
 
 def release_added(home: Home) -> list[str]:

@@ -185,16 +185,14 @@ def test_merging_again_keeps_the_namespace_and_purge_still_finds_the_entry(pki: 
 
 
 @pytest.mark.parametrize(("server", "stays"), [("https://127.0.0.1:6443", False), ("https://127.0.0.1:40123", True)])
-def test_a_purge_removes_the_entries_of_mk8s_kind_but_not_a_real_kinds(pki, home, server, stays):
-    spec = Spec("demo", ports={"apiserver-0": 6443})
-    spec.config.kind = {"name": "demo"}
-    spec.save(home)
-    of_kind = yaml.safe_load(yaml.safe_dump(content(pki)).replace("mk8s-demo", "kind-demo"))
-    of_kind["users"][0]["name"] = "kind-demo"
-    of_kind["clusters"][0]["cluster"]["server"] = server
-    kubeconfig.merge(kubeconfig.user_file(), of_kind)
+@pytest.mark.parametrize("name", ["kind-demo", "mk8s-former"])
+def test_a_purge_removes_our_entries_under_another_name_but_not_a_copys(pki, home, name, server, stays):
+    merged = yaml.safe_load(yaml.safe_dump(content(pki)).replace("mk8s-demo", name))
+    merged["users"][0]["name"] = name
+    merged["clusters"][0]["cluster"]["server"] = server
+    kubeconfig.merge(kubeconfig.user_file(), merged)
     kubeconfig.forget(home)
-    assert ("kind-demo" in kubeconfig.user_file().read_text()) == stays
+    assert (name in kubeconfig.user_file().read_text()) == stays
 
 
 def test_renamed_cluster_drops_the_entries_of_the_original(pki: Pki, home: Home) -> None:
