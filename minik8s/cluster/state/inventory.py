@@ -57,7 +57,7 @@ PATHS = {
         Kind.CONFIG: "cluster.json kubeconfig kubeconfig-remote kubeconfigs pki flag-files proxy.env relocating "
         "federation federation.suspended flexvolume compose store-peers.json registry",
         Kind.LOCAL: f"{INVENTORY} location logs run replaced etcd.new .etcd.* .store.* .backup.* .copying",
-        Kind.RUNTIME: "containerd",
+        Kind.RUNTIME: "containerd .mk8s-check-*",
     },
     "etcd": {Kind.LOCAL: "*"},
     "snapshots": {Kind.LOCAL: "scheduled-*-????????T????Z.json", Kind.CONFIG: "*.json order"},

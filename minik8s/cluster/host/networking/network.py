@@ -225,16 +225,14 @@ def reserve(slot: int, owner: str) -> None:
     """Reserve a subnet for as long as the cluster in directory ``owner`` exists. Call under the machine lock."""
     _RESERVATIONS.mkdir(mode=0o700, exist_ok=True)
     release(owner)
-    for link in list(_RESERVATIONS.iterdir()):
-        if link.name == str(slot) or not roots.has_spec(link):
-            link.unlink()
+    (_RESERVATIONS / str(slot)).unlink(missing_ok=True)
     (_RESERVATIONS / str(slot)).symlink_to(owner)
 
 
 def release(owner: str) -> None:
-    """Release the subnet reserved for the cluster in directory ``owner``."""
+    """Release the subnet reserved for the cluster in directory ``owner``, and those of clusters that are gone."""
     for link in list(_RESERVATIONS.iterdir()) if _RESERVATIONS.is_dir() else ():
-        if str(link.readlink()) == owner:
+        if str(link.readlink()) == owner or not roots.has_spec(link):
             link.unlink(missing_ok=True)
 
 
