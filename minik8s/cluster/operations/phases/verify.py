@@ -245,7 +245,10 @@ async def _new_conditions(client: Client, before: Baseline) -> list[str]:
         name = meta.name(node)
         for condition in sorted(set(replicas.conditions(node)) - set(known[name])):
             if condition in replicas.PRESSURES:
-                raise ClusterError(f"{name} has {condition} now, so pods will be evicted; check --eviction-hard")
+                raise ClusterError(
+                    f"{name} has {condition} now, so pods will be evicted: free what it lacks, or lower "
+                    "--eviction-hard. The condition clears some minutes after that"
+                )
             found.append(f"{name} reports {condition}")
     return found
 
