@@ -77,6 +77,15 @@ class Calls:
         """Accept the WebSocket and serve it until it closes. Then cancel its calls, which ends their shells."""
         await socket.accept()
         running: dict[int, _RunningCall] = {}
+        sending = asyncio.Lock()
+
+        async def send(data: bytes) -> None:
+            async with sending:
+                with contextlib.suppress(WebSocketDisconnect, RuntimeError):  # the tab was closed, which ends the call
+                    await socket.send_bytes(data)
+                # uvicorn learns of a failed write on the loop's next turn, and asyncio logs each write until then.
+                await asyncio.sleep(0)
+
         try:
             # Not iter_text(), which raises if a reply has failed before the disconnect is received.
             while (received := await socket.receive())["type"] == "websocket.receive":
@@ -84,7 +93,7 @@ class Calls:
                 number = message["id"]
                 if "call" in message:
                     shell_input: _Input = asyncio.Queue(_MAX_INPUT)
-                    task = asyncio.create_task(self._run(socket, message, shell_input))
+                    task = asyncio.create_task(self._run(send, message, shell_input))
                     running[number] = _RunningCall(task, shell_input)
                     task.add_done_callback(partial(running.pop, number))
                 elif number not in running:
@@ -100,12 +109,13 @@ class Calls:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _run(self, socket: WebSocket, message: dict[str, Any], shell_input: _Input) -> None:
+    async def _run(
+        self, send: Callable[[bytes], Awaitable[None]], message: dict[str, Any], shell_input: _Input
+    ) -> None:
         """Run one call, and send its data and its end or error to the page."""
 
         async def reply(kind: bytes, payload: bytes = b"") -> None:
-            with contextlib.suppress(WebSocketDisconnect, RuntimeError):  # the tab was closed: serve() will cancel us
-                await socket.send_bytes(b"%d %b\n%b" % (message["id"], kind, payload))
+            await send(b"%d %b\n%b" % (message["id"], kind, payload))
 
         call = message["call"]
         arguments = message.get("arguments", {})

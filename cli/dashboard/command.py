@@ -57,7 +57,7 @@ async def dashboard(session: Session, options: DashboardOptions) -> int:
             threading.Thread(target=_open, args=(f"{origin}/{guard.ticket}/",), daemon=True).start()
         config = connection.configure(
             Gateway(session, guard, files),
-            ws="wsproto",
+            ws="websockets-sansio",
             ws_per_message_deflate=False,
             log_level="error",
             timeout_graceful_shutdown=2,
