@@ -554,12 +554,12 @@ def warn(host: Host, earlier: dict[str, Finding], progress: Progress) -> dict[st
     """Run the checks that :func:`require` leaves out, and return their findings with the ``earlier`` ones.
 
     Print those of which this cluster's last ``up`` did not know. So a cluster warns when it is created, and again only
-    if it loses something more. Most machines lack something for a plain user, who therefore gets one line for all.
+    if a finding changes. Most machines lack something for a plain user, who therefore gets one line for all.
     """
     failures = earlier | _failures(host, required=False)
     is_root = has_root()  # root and a plain user get different remedies
     warnings = {
-        f"{name}, {'root' if is_root else 'rootless'}: {finding.lost}": finding
+        f"{name}, {'root' if is_root else 'rootless'}: {finding.brief}: {finding.lost}": finding
         for name, finding in failures.items()
         if not finding.is_told_by_pods
     }
