@@ -218,7 +218,8 @@ def test_compare_is_consistent_with_the_field_sets_of_both_objects(old: Object, 
     """Fields only in the new object are reported as changed, and removed fields are absent from it."""
     changed, removed = compare(_ownable(old), _ownable(new), _SHAPE)
     was, now = (set(fieldset.paths(fields_of(_ownable(o), _SHAPE))) for o in (old, new))
-    emptied = {p for p in now - was if any(q[: len(p)] == p for q in was)}
+    former = was | set(fieldset.paths(removed))  # an empty list is in no field set, but can be removed
+    emptied = {p for p in now - was if any(q[: len(p)] == p for q in former)}
     assert now - was - emptied <= set(fieldset.paths(changed))
     assert set(fieldset.paths(removed)) & now == set()
     back = compare(_ownable(new), _ownable(old), _SHAPE)
