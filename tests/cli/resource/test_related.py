@@ -15,6 +15,6 @@ async def test_a_workloads_objects_are_listed_by_its_selector(kind, selector):
     workload = {"kind": kind, "metadata": {"namespace": "shop", "uid": "1"}, "spec": {"selector": selector}}
     own, other = ({"metadata": {"ownerReferences": [{"uid": uid, "controller": True}]}} for uid in "12")
     pods = mock.Mock(list=mock.AsyncMock(return_value={"items": [own, other]}))
-    session = SimpleNamespace(client=mock.Mock(resource=lambda *_: pods))
+    session = SimpleNamespace(client=mock.Mock(resource=lambda *_: pods), options=None)
     assert await list_controlled(session, "v1", "pods", workload) == [own]
     pods.list.assert_awaited_once_with("shop", label_selector="app=web")

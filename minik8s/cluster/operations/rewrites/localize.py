@@ -76,7 +76,7 @@ def _renamed_images(values: Mapping[str, bytes], spec: Spec, home: Home) -> dict
 
     A copy's pods would otherwise pull from the original's registry, or from none.
     """
-    if not spec.registry_address or not (home.path / REGISTRY).is_dir():  # under Compose, a copy lacks the contents
+    if not spec.registry_address or not (home.path / REGISTRY).is_dir():  # no backup has an engine's volume
         return {}
     hosting = decrypted(values, (_REGISTRY_HOSTING,), spec, home).get(_REGISTRY_HOSTING, b"")
     announced = re.search(rb'host: \\"([^\\]+)', hosting)
