@@ -18,7 +18,7 @@ _ANONYMOUS = re.compile(rb"^RssAnon:\s+(\d+)", re.MULTILINE)
 _ANONYMOUS_OR_SHARED = re.compile(rb"^Rss(?:Anon|Shmem):\s+(\d+)", re.MULTILINE)
 _NAMESPACE_PIDS = re.compile(rb"^NSpid:(.*)", re.MULTILINE)
 #: In ``smaps``, the device, the inode and the proportional size of a mapping that is shared and writable.
-_WRITABLE_SHARE = re.compile(rb"^\S+ rw.s \S+ (\w+):(\w+) (\d+).*\n(?:[A-Z].*\n)*?Pss:\s+(\d+)", re.MULTILINE)
+_WRITABLE_SHARE = re.compile(rb"^\S+ rw.s \S+ (\w+):(\w+) (\d+) .*\n(?:[A-Z].*\n)*?Pss:\s+(\d+)", re.MULTILINE)
 # Indexes into the result of _stat
 _PPID = 1
 _OWN_TIMES = slice(11, 13)  # utime and stime
