@@ -14,6 +14,7 @@ hypothesis.settings.register_profile("exploring", _ANY_SPEED, derandomize=False)
 # Hypothesis mixes in the literals of every project module that happens to be imported. A test's examples would then
 # depend on the selection, on the worker's earlier tests, and on edits to unrelated files.
 providers.is_local_module_file = lambda path: False
+providers.constants_from_imports = lambda modules: providers._EMPTY_CONSTANTS
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
