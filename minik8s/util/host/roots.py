@@ -71,9 +71,10 @@ def record(root: str) -> None:
     """Record that ``root`` holds a cluster. If we may not write to the home directory, ``root`` gets the record."""
     default = os.path.expanduser(_DEFAULT)
     recorded = _recorded(default)
+    has_record = root in recorded
     with contextlib.suppress(OSError):
         is_own_home = os.stat(os.path.dirname(default)).st_uid == os.geteuid()  # sudo may have kept $HOME
-        if is_own_home and root not in recorded:
+        if is_own_home and not has_record:
             from pathlib import Path  # noqa: PLC0415
 
             from minik8s.util.host import statefile  # noqa: PLC0415
@@ -81,7 +82,8 @@ def record(root: str) -> None:
             os.makedirs(default, mode=0o700, exist_ok=True)
             lines = [*filter(os.path.isdir, recorded), root, ""]
             statefile.write(Path(default, _RECORD), os.fsencode("\n".join(lines)), durable=False)
-    if root not in _recorded(default):
+            has_record = True
+    if not has_record:
         with contextlib.suppress(OSError):
             os.close(os.open(os.path.join(root, _RECORD), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600))
     if invoker := _sudo_user():

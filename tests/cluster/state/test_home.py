@@ -13,7 +13,7 @@ from minik8s.cluster.state import home as home_module
 from minik8s.cluster.state import inventory
 from minik8s.cluster.state.clone import CLONE_VARIABLE, COMPOSE
 from minik8s.cluster.state.home import Home
-from minik8s.util.host import roots
+from minik8s.util.host import roots, statefile
 
 
 @pytest.fixture
@@ -100,3 +100,11 @@ def test_who_has_waited_for_a_deleted_lock_file_excludes_a_newcomer(tmp_path):
         with pytest.raises(BlockingIOError):
             second.result()
     assert not path.exists()
+
+
+def test_a_home_gets_no_record_because_another_command_has_replaced_the_users(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr(statefile, "write", lambda path, *_, **__: path.write_text("/another\n"))
+    (tmp_path / "clusters").mkdir()
+    roots.record(str(tmp_path / "clusters"))
+    assert os.listdir(tmp_path / "clusters") == []
