@@ -161,8 +161,8 @@ async def test_disk_pressure_ends_with_the_removal_of_the_evicted_pods_container
         return 1 << 30 if container_id == filler else 0
 
     def room(_: Path) -> Observations:
-        available = 0 if filler in node.runtime.containers else 1 << 30
-        return Observations({"nodefs.available": available}, {"nodefs.available": 1 << 30})
+        available = 0 if filler in node.runtime.containers else 1 << 40
+        return Observations({"nodefs.available": available}, {"nodefs.available": 1 << 40})
 
     node.runtime.writable_layer_usage = writable_layer_usage
     kubelet.evictions.observe = room
